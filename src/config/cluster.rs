@@ -18,6 +18,7 @@ use super::topology::Role;
 use super::yaml::{Entry, Node, Value};
 use super::{shard, ConfigError, Configuration, Place, Topology};
 use crate::types::cluster::{self, ShardMember, SHARDS_MAX};
+use crate::types::members::ShardName;
 
 const SECTION: &str = "cluster";
 /// For one shard.
@@ -40,9 +41,15 @@ pub struct ListedShard {
     /// Its files.
     pub files: Vec<String>,
     topology: Topology,
+    name: Option<ShardName>,
 }
 
 impl ListedShard {
+    /// The `raft.shard_name` in its files.
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_ref().map(ShardName::as_str)
+    }
+
     /// According to its files, which may be stale.
     pub fn voters(&self) -> Vec<ShardMember> {
         voters_of(&self.topology)
@@ -164,14 +171,19 @@ fn read_shards(file: &str, list: &Node) -> Result<Vec<ListedShard>, ConfigError>
             }
             _ => vec![path(node)?],
         };
-        let (topology, _) = shard::topology(&Sections::read(&files)?, None)?;
+        let sections = Sections::read(&files)?;
+        let (topology, _) = shard::topology(&sections, None)?;
+        let name = match sections.raft.get("shard_name").map(|it| &it.node.value) {
+            Some(Value::Scalar(name)) => name.parse().ok(),
+            _ => None,
+        };
         for address in topology.processes.iter().map(|it| it.peer_address()) {
             if let Some(other) = owners.insert(address.clone(), number) {
                 let found = format!("shards {other} and {number} both have a process at {address}");
                 return Err(refused(node, found, "each shard once, with its own ports".to_owned()));
             }
         }
-        shards.push(ListedShard { files, topology });
+        shards.push(ListedShard { files, topology, name });
     }
     Ok(shards)
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::ids::ProcessId;
 use crate::transport::PeerAddress;
+use crate::types::cluster::{Place, ShardMember};
 use crate::types::introduction::LineageRecord;
 use crate::types::lineage::history::HistoryRecord;
 use crate::types::members::{MemberRecord, MemberTable};
@@ -27,6 +28,8 @@ pub trait MemberObserver: Send + Sync {
     fn save_lineage(&self, _record: LineageRecord) {}
     /// And this one.
     fn save_history(&self, _record: &HistoryRecord) {}
+    /// The next start should look for the other shards of the cluster at these voters too.
+    fn save_other_shards(&self, _place: &Place, _voters: &[Vec<ShardMember>]) {}
 }
 
 /// What a process needs for membership changes.

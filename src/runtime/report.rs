@@ -17,6 +17,8 @@ pub struct LoopReport {
     pub traffic: TransportCounters,
     /// Why links have failed.
     pub link_errors: Vec<LinkError>,
+    /// The processes of other shards that this one refuses, or that refuse it.
+    pub refusals: Vec<String>,
 }
 
 /// The part of the status that changes rarely, and that the host is told about when it does.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::config::cluster::{voters_of, ClusterFile, ListedShard};
-use crate::config::members::{read_history, read_lineage};
+use crate::config::members::{other_shards, read_history, read_lineage};
 use crate::config::Configuration;
 use crate::runtime::{
     Bound, Cluster, MembersConfig, Runtime, RuntimeConfig, RuntimeHost, StartError, Storage,
@@ -11,6 +11,7 @@ use crate::runtime::{
 };
 use crate::storage::disk;
 use crate::transport::ClusterPeers;
+use crate::types::cluster::Listing;
 
 use super::last_backup::LastBackup;
 use super::live_configuration::LiveConfiguration;
@@ -109,10 +110,18 @@ fn cluster_of(configuration: &Configuration) -> Result<Option<(Cluster, ClusterP
     let found = ClusterFile::of(configuration).map_err(|it| Error::Invalid(it.to_string()))?;
     let Some((file, place)) = found else { return Ok(None) };
     log::info!("this is {place}");
-    let mut voters: Vec<_> = file.shards.iter().map(ListedShard::voters).collect();
+    let listing =
+        |it: &ListedShard| Listing { name: it.name().map(Into::into), voters: it.voters() };
+    let mut shards: Vec<_> = file.shards.iter().map(listing).collect();
     // The listed file may be older than the member table.
-    voters[usize::from(place.shard)] = voters_of(&configuration.topology);
-    Ok(Some((Cluster::new(place.clone()), ClusterPeers { place, voters })))
+    let name = configuration.settings.shard_name.as_ref().map(ToString::to_string);
+    shards[usize::from(place.shard)] = Listing { name, voters: voters_of(&configuration.topology) };
+    let stored = configuration.members_file.as_deref().map(other_shards::path).and_then(|path| {
+        let warn = |error: &_| log::warn!("ignoring {}: {error}", path.display());
+        other_shards::read(&path, &place).inspect_err(warn).ok()
+    });
+    let learned = stored.unwrap_or_default();
+    Ok(Some((Cluster::new(place.clone()), ClusterPeers { place, shards, learned })))
 }
 
 fn describe(configuration: &Configuration, config: &RuntimeConfig) {

@@ -5,11 +5,12 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::JoinHandle;
 
-use crate::config::members::{self, Address, MemberTable};
+use crate::config::members::{self, other_shards, Address, MemberTable};
 use crate::config::{description, Configuration};
 use crate::ids::ProcessId;
 use crate::runtime::MemberObserver;
 use crate::sys::descriptors;
+use crate::types::cluster::{Place, ShardMember};
 use crate::types::introduction::LineageRecord;
 use crate::types::lineage::history::HistoryRecord;
 use crate::types::names::{Names, Scope};
@@ -179,6 +180,22 @@ impl MemberObserver for LiveConfiguration {
         self.in_background(move || {
             if let Err(error) = members::replace_file(&path, &text) {
                 log::warn!("cannot store the history of terms in {}: {error}", path.display());
+            }
+        });
+    }
+
+    fn save_other_shards(&self, place: &Place, voters: &[Vec<ShardMember>]) {
+        let Some(path) = self.get().members_file.as_deref().map(other_shards::path) else {
+            return log::warn!("cannot store the members of the other shards: set raft.state_dir");
+        };
+        let (place, voters) = (place.clone(), voters.to_vec());
+        self.in_background(move || {
+            if let Err(error) = other_shards::save(&path, &place, &voters) {
+                log::warn!(
+                    "cannot store the members of the other shards in {}: {error}; update their \
+                     files before this process restarts",
+                    path.display()
+                );
             }
         });
     }

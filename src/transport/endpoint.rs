@@ -28,7 +28,6 @@ use super::settings::{
     ClusterPeers, PeerAddress, TransportConfig, TransportCounters, TransportError,
 };
 use crate::ids::{Files, Level, Levels, ProcessId, Time};
-use crate::types::cluster::{Heartbeat, ShardMember, ShardReport};
 use crate::types::link::{LinkError, LinkStatus, LinkTarget};
 use crate::types::members::ShardName;
 use crate::types::wire::Frame;
@@ -172,27 +171,14 @@ impl Transport {
         self.cluster = Some(ClusterLinks::new(peers));
     }
 
-    /// Tells the other shards who the voters of this one are.
-    pub fn set_cluster_voters(&mut self, voters: Vec<ShardMember>) {
-        if let Some(cluster) = &mut self.cluster {
-            cluster.set_voters(voters);
-        }
+    /// `None` unless this process is a voter in a cluster.
+    pub(crate) fn cluster_links(&mut self) -> Option<&mut ClusterLinks> {
+        self.cluster.as_mut()
     }
 
-    /// Asks the other shards for their reports or not, and sends them this shard's `report`.
-    pub fn exchange_reports(&mut self, wants_theirs: bool, report: Option<ShardReport>) {
-        let Some(cluster) = &mut self.cluster else { return };
-        cluster.subscribe(wants_theirs);
-        if let Some(report) = report {
-            cluster.send_report(report);
-        }
-    }
-
-    /// Sends `heartbeat` to the voters of another shard.
-    pub fn send_heartbeat(&mut self, shard: u16, heartbeat: Heartbeat) {
-        if let Some(cluster) = &mut self.cluster {
-            cluster.send_heartbeat(shard, heartbeat);
-        }
+    /// The processes of other shards that this one refuses, or that refuse it.
+    pub fn cluster_refusals(&self) -> Vec<String> {
+        self.cluster.as_ref().map(ClusterLinks::refusals).unwrap_or_default()
     }
 
     /// The last error for each process, in this shard or another, to which no link could be opened since.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::ids::{Levels, ProcessId, RunId};
-use crate::types::cluster::{Place, ShardMember};
+use crate::types::cluster::{Listing, Place, ShardMember};
 
 /// Who this process is, where it listens, and where the others are.
 #[derive(Debug, Clone)]
@@ -46,8 +46,10 @@ pub struct FormerFiles {
 pub struct ClusterPeers {
     /// This shard.
     pub place: Place,
-    /// The voters of every shard, including this one.
-    pub voters: Vec<Vec<ShardMember>>,
+    /// Every shard, including this one.
+    pub shards: Vec<Listing>,
+    /// By shard: the voters that this replica has stored. It may be empty.
+    pub learned: Vec<Vec<ShardMember>>,
 }
 
 /// Where another process listens.

@@ -5,6 +5,7 @@
 //! - `render.rs`: a table as YAML
 //! - `saved.rs`: the files in which a process keeps its table and the record of its lineage
 
+pub(crate) mod other_shards;
 mod render;
 mod resolve;
 mod saved;

@@ -6,7 +6,8 @@ use crate::replica::cluster::{Cluster, View};
 use crate::replica::control::Control;
 use crate::replica::host::Host;
 use crate::types::cluster::{
-    BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, ShardMember, ShardReport,
+    BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, Opening, ShardMember,
+    ShardReport,
 };
 
 /// A leader that should hand over delays the next opening by at most this many election timeouts.
@@ -87,6 +88,11 @@ impl Replica {
     /// The highest timestamp that the host of any shard is known to have used.
     pub fn cluster_clock(&self) -> u64 {
         self.cluster.as_deref().map_or(0, Cluster::clock)
+    }
+
+    /// This replica's lineage, and the last opening, which lists those of the other shards.
+    pub fn cluster_identity(&self) -> (Option<u64>, Option<&Opening>) {
+        (self.lineage_id(), self.cluster_epoch().map(|it| &it.opening))
     }
 
     /// When a turn should begin for a report or a release.

@@ -116,7 +116,9 @@ impl Surroundings {
         network.transport_mut().set_peers(peers);
         let voter =
             |it: &MemberRecord| ShardMember::new(&it.name, &it.address.host, it.address.port);
-        network.transport_mut().set_cluster_voters(voters.map(voter).collect());
+        if let Some(links) = network.transport_mut().cluster_links() {
+            links.set_voters(voters.map(voter).collect());
+        }
     }
 
     fn observe(&self, call: impl FnOnce(&dyn MemberObserver)) {
@@ -210,13 +212,22 @@ impl Ports for GroupPorts<'_> {
         if self.group.is_only_group {
             self.group.state.set_replay_floor(replica.replay_floor());
         }
-        if let Some(cluster) = &self.group.cluster {
-            cluster.publish(replica);
-            let own = outputs.cluster_report.take();
-            self.network.transport_mut().exchange_reports(replica.wants_cluster_reports(), own);
-            for (shard, heartbeat) in outputs.cluster_heartbeats.drain(..) {
-                self.network.transport_mut().send_heartbeat(shard, heartbeat);
-            }
+        let Some(cluster) = &self.group.cluster else { return };
+        cluster.publish(replica);
+        let (report, heartbeats) =
+            (outputs.cluster_report.take(), outputs.cluster_heartbeats.drain(..));
+        let Some(links) = self.network.transport_mut().cluster_links() else { return };
+        let (lineage, opening) = replica.cluster_identity();
+        links.set_lineage(lineage, opening);
+        links.subscribe(replica.wants_cluster_reports());
+        if let Some(report) = report {
+            links.send_report(report);
+        }
+        for (shard, heartbeat) in heartbeats {
+            links.send_heartbeat(shard, heartbeat);
+        }
+        if let Some(voters) = links.take_learned() {
+            self.group.observe(|it| it.save_other_shards(cluster.place(), voters));
         }
     }
 

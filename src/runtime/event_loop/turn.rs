@@ -241,7 +241,8 @@ impl EventLoop {
     pub fn report(&mut self) -> LoopReport {
         let (groups, traffic) = (self.groups.status(), self.network.transport().counters());
         let link_errors = self.network.transport().link_errors();
-        LoopReport { groups, peers: self.replica().peer_views(), traffic, link_errors }
+        let refusals = self.network.transport().cluster_refusals();
+        LoopReport { groups, peers: self.replica().peer_views(), traffic, link_errors, refusals }
     }
 
     /// Says goodbye to the peers, and works off the accepted logs.

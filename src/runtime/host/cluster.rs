@@ -107,6 +107,10 @@ impl Cluster {
         }))
     }
 
+    pub(in crate::runtime) fn place(&self) -> &Place {
+        &self.0.place
+    }
+
     pub(in crate::runtime) fn set_wakeup(&self, wakeup: Option<Arc<Wakeup>>) {
         *locked(&self.0.wakeup) = wakeup;
     }

@@ -25,4 +25,7 @@ pub struct ClusterReport {
     pub waits_for: Option<u16>,
     /// Why the cluster does not serve, and what the operator can do.
     pub problem: Option<String>,
+    /// Each connected process that claims to belong to another shard and is not believed, or that
+    /// does not believe this one. It does not affect the exit status.
+    pub refusals: Vec<String>,
 }

@@ -72,7 +72,9 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         last_backup_age_seconds: None,
         control_socket_error: None,
         checks: status.and_then(|status| status.check).map(Checks::of),
-        cluster: status.and_then(|status| status.cluster.as_ref()).map(watermark::cluster::compose),
+        cluster: status
+            .and_then(|status| status.cluster.as_ref())
+            .map(|it| watermark::cluster::compose(it, &sample.refusals)),
     }
 }
 

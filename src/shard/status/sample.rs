@@ -19,6 +19,8 @@ pub(crate) struct Sample<'a> {
     pub peers: Vec<PeerView>,
     pub traffic: Option<TransportCounters>,
     pub link_errors: Vec<LinkError>,
+    /// The processes of other shards that this one refuses, or that refuse it.
+    pub refusals: Vec<String>,
     /// This field and the following ones do not depend on the event loop.
     pub partitions: Vec<PartitionSample>,
     pub disk: Option<DiskSample>,
@@ -53,11 +55,14 @@ pub(crate) struct DiskSample {
 impl<'a> Sample<'a> {
     pub fn take(runtime: &Runtime, topology: &'a Topology) -> Self {
         let group = |(id, status)| GroupSample { id, status, unwritten: runtime.unwritten(id) };
-        let (groups, peers, traffic, link_errors) = match runtime.report() {
-            Ok(LoopReport { groups, peers, traffic, link_errors }) => {
-                (Ok(groups.into_iter().map(group).collect()), peers, Some(traffic), link_errors)
-            }
-            Err(no_answer) => (Err(no_answer), Vec::new(), None, Vec::new()),
+        let (groups, peers, traffic, (link_errors, refusals)) = match runtime.report() {
+            Ok(LoopReport { groups, peers, traffic, link_errors, refusals }) => (
+                Ok(groups.into_iter().map(group).collect()),
+                peers,
+                Some(traffic),
+                (link_errors, refusals),
+            ),
+            Err(no_answer) => (Err(no_answer), Vec::new(), None, Default::default()),
         };
         let mut sample = Self {
             topology,
@@ -66,6 +71,7 @@ impl<'a> Sample<'a> {
             peers: Vec::new(),
             traffic,
             link_errors,
+            refusals,
             partitions: runtime.partitions().iter().map(|live| partition(live)).collect(),
             disk: runtime.room_left().map(|disk| DiskSample {
                 left: DiskLeft { bytes: disk.bytes(), seconds: disk.seconds() },
@@ -99,6 +105,7 @@ impl<'a> Sample<'a> {
             peers: Vec::new(),
             traffic: None,
             link_errors: Vec::new(),
+            refusals: Vec::new(),
             partitions: vec![partition],
             disk: None,
             certificates: None,

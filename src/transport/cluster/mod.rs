@@ -3,14 +3,17 @@
 //! Every voter dials every voter of the other shards, so a new leader has its links at once. The
 //! side that has dialled subscribes while it leads, and the other side sends its heartbeats and reports. A process
 //! therefore believes only what comes from an address that it has dialled, and with TLS from a
-//! certificate for that process.
+//! certificate for that process. `types/cluster/directory.rs` decides which addresses those are.
 //!
 //! - `links.rs`: all of them, and what arrives on them. Read this first
 //! - `targets.rs`: which processes are dialled, and when
-//! - `connection.rs`: one connection and its frames
+//! - `link.rs`, `connection.rs`: one link, and its frames
+//! - `admission.rs`: why a process is refused
 
+mod admission;
 mod connection;
+mod link;
 mod links;
 mod targets;
 
-pub(super) use links::ClusterLinks;
+pub use links::ClusterLinks;

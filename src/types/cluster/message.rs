@@ -4,6 +4,7 @@ use bytes::{BufMut as _, Bytes};
 
 use super::epoch::Place;
 use super::heartbeat::Heartbeat;
+use super::put_text;
 use super::report::{ShardMember, ShardReport};
 use crate::types::reader::{Malformed, Reader};
 
@@ -11,14 +12,46 @@ const HELLO: u8 = 1;
 const SUBSCRIBE: u8 = 2;
 const REPORT: u8 = 3;
 const HEARTBEAT: u8 = 4;
+const REFUSAL: u8 = 5;
 
-/// The first message in both directions. It is repeated after a change of members.
+/// The first message in both directions. It is repeated after a change of members or lineage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
     /// The sender's shard, according to its cluster file.
     pub place: Place,
     /// The voters of that shard.
     pub voters: Vec<ShardMember>,
+    /// Between processes of level 10 and later.
+    pub identity: Option<ShardIdentity>,
+}
+
+/// What tells a shard from one that has the same place in a copy of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardIdentity {
+    /// Its `raft.shard_name`.
+    pub name: Option<String>,
+    /// `None` while the sender is empty.
+    pub lineage: Option<u64>,
+}
+
+impl ShardIdentity {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u8(self.name.is_some().into());
+        if let Some(name) = &self.name {
+            put_text(out, name);
+        }
+        out.put_u8(self.lineage.is_some().into());
+        if let Some(lineage) = self.lineage {
+            out.put_u64_le(lineage);
+        }
+    }
+
+    fn decode(rest: &mut Reader) -> Result<Self, Malformed> {
+        Ok(Self {
+            name: rest.optional(Reader::cluster_text)?,
+            lineage: rest.optional(Reader::u64)?,
+        })
+    }
 }
 
 /// The side that has dialled subscribes, and the other side reports.
@@ -32,6 +65,8 @@ pub enum ClusterMessage {
     Report(Box<ShardReport>),
     /// From every voter, between processes of level 10 and later.
     Heartbeat(Heartbeat),
+    /// Why the side that has dialled is not believed. It holds until the next heartbeat. Since level 10.
+    Refusal(String),
 }
 
 impl ClusterMessage {
@@ -39,12 +74,15 @@ impl ClusterMessage {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(256);
         match self {
-            Self::Hello(Hello { place, voters }) => {
+            Self::Hello(Hello { place, voters, identity }) => {
                 out.put_u8(HELLO);
                 place.encode(&mut out);
                 out.put_u32_le(voters.len() as u32);
                 for voter in voters {
                     voter.encode(&mut out);
+                }
+                if let Some(identity) = identity {
+                    identity.encode(&mut out);
                 }
             }
             &Self::Subscribe(wants_reports) => out.extend([SUBSCRIBE, wants_reports.into()]),
@@ -55,6 +93,10 @@ impl ClusterMessage {
             Self::Heartbeat(heartbeat) => {
                 out.put_u8(HEARTBEAT);
                 heartbeat.encode(&mut out);
+            }
+            Self::Refusal(cause) => {
+                out.put_u8(REFUSAL);
+                put_text(&mut out, cause);
             }
         }
         out
@@ -69,11 +111,14 @@ impl ClusterMessage {
         let message = match rest.u8()? {
             HELLO => {
                 let place = Place::decode(rest)?;
-                Self::Hello(Hello { place, voters: rest.list(6, ShardMember::decode)? })
+                let voters = rest.list(6, ShardMember::decode)?;
+                let identity = (!rest.rest().is_empty()).then(|| ShardIdentity::decode(rest));
+                Self::Hello(Hello { place, voters, identity: identity.transpose()? })
             }
             SUBSCRIBE => Self::Subscribe(rest.flag()?),
             REPORT => Self::Report(Box::new(ShardReport::decode(rest)?)),
             HEARTBEAT => Self::Heartbeat(Heartbeat::decode(rest)?),
+            REFUSAL => Self::Refusal(rest.cluster_text()?),
             _ => return Err("an unknown message between shards"),
         };
         rest.ending_with(message)

@@ -4,8 +4,10 @@
 //! - `report.rs`: what the leaders tell each other
 //! - `heartbeat.rs`: what all voters tell each other
 //! - `message.rs`: the messages on a link between two shards
+//! - `directory.rs`: which processes are believed to belong to the other shards
 //! - `status.rs`: what the host and the operator are told
 
+mod directory;
 mod epoch;
 mod heartbeat;
 mod message;
@@ -18,9 +20,10 @@ use bytes::BufMut;
 
 use super::reader::{Malformed, Reader};
 
+pub use directory::{Contact, Directory, Listing};
 pub use epoch::{ClusterEntry, ClusterEpoch, Opening, Participant, Place, Seal};
 pub use heartbeat::{Heartbeat, HEARTBEAT_MS};
-pub use message::{ClusterMessage, Hello};
+pub use message::{ClusterMessage, Hello, ShardIdentity};
 pub use report::{BackupStage, Incarnations, ShardMember, ShardReport};
 pub use status::{ClusterState, ClusterStatus, RunningEpoch};
 

@@ -33,8 +33,14 @@ fn a_message_survives_its_bytes_and_no_other_length_does() {
         backup: BackupStage::Ready,
         ..ShardReport::default()
     };
-    let hello = ClusterMessage::Hello(Hello { place: place(), voters: vec![leader] });
-    for message in [hello, ClusterMessage::Subscribe(true), ClusterMessage::Report(report.into())] {
+    let hello =
+        ClusterMessage::Hello(Hello { place: place(), voters: vec![leader], identity: None });
+    for message in [
+        hello,
+        ClusterMessage::Subscribe(true),
+        ClusterMessage::Refusal("why".into()),
+        ClusterMessage::Report(report.into()),
+    ] {
         let bytes = Bytes::from(message.encode());
         assert!((0..bytes.len()).all(|end| ClusterMessage::decode(bytes.slice(..end)).is_err()));
         assert!(ClusterMessage::decode([&bytes[..], &[0]].concat().into()).is_err());
@@ -44,7 +50,11 @@ fn a_message_survives_its_bytes_and_no_other_length_does() {
 
 #[test]
 fn a_name_cannot_forge_a_line_of_the_log() {
-    let hello = Hello { place: Place { name: "a\nb".into(), ..place() }, voters: Vec::new() };
+    let hello = Hello {
+        place: Place { name: "a\nb".into(), ..place() },
+        voters: Vec::new(),
+        identity: None,
+    };
     let bytes = ClusterMessage::Hello(hello).encode().into();
     assert_eq!(ClusterMessage::decode(bytes), Err("a name that is not text"));
 }

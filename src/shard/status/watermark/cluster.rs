@@ -4,7 +4,7 @@ use crate::shard::report::{ClusterReport, ClusterState};
 use crate::shard::status::metrics::Metrics;
 use crate::types::cluster::ClusterStatus;
 
-pub fn compose(status: &ClusterStatus) -> ClusterReport {
+pub fn compose(status: &ClusterStatus, refusals: &[String]) -> ClusterReport {
     ClusterReport {
         name: status.place.name.clone(),
         shard: status.place.shard,
@@ -14,6 +14,7 @@ pub fn compose(status: &ClusterStatus) -> ClusterReport {
         watermark: status.watermark,
         waits_for: status.waits_for,
         problem: status.problem.clone(),
+        refusals: refusals.to_vec(),
     }
 }
 

@@ -1,5 +1,6 @@
 //! `mako-raft status` with a cluster file: one row for each shard.
 
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use mako_raft::shard::report::ClusterReport;
@@ -31,16 +32,18 @@ pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> 
                     }
                     None => conclude(replicas, answers, arguments),
                 };
-                (row(number, answers), document(answers), conclusion)
+                let notes = refusals(answers).map(|it| format!("Warning: shard {number}: {it}.\n"));
+                (row(number, answers), document(answers), notes.collect::<String>(), conclusion)
             })
         });
         let text = if arguments.json {
-            let documents: Vec<_> = findings.iter().map(|(_, it, _)| it.trim_end()).collect();
+            let documents: Vec<_> = findings.iter().map(|(_, it, ..)| it.trim_end()).collect();
             format!("[{}]\n", documents.join(","))
         } else {
             let rows = findings.iter().map(|(row, ..)| row.clone());
             let rows: Vec<_> = [HEADS.map(str::to_owned)].into_iter().chain(rows).collect();
-            crate::table::format(&rows, 4) + "\n"
+            let notes: String = findings.iter().map(|(_, _, it, _)| it.as_str()).collect();
+            crate::table::format(&rows, 4) + "\n" + &notes
         };
         let summary = || match &arguments.can_stop {
             Some(name) => format!("{} can be stopped in every shard.\n", printable(name)),
@@ -68,6 +71,12 @@ fn row(number: usize, answers: &Answers<'_>) -> [String; HEADS.len()] {
         cell(voters(answers).map(|it| it.tolerance().to_string())),
         cell(cluster.and_then(|it| it.waits_for).map(|shard| format!("shard {shard}"))),
     ]
+}
+
+/// The refusals between this shard and processes that claim to be another, each of them once.
+pub fn refusals(answers: &Answers<'_>) -> impl Iterator<Item = String> {
+    let all = reached(answers).flat_map(|(_, it)| &it.cluster).flat_map(|it| &it.refusals);
+    all.map(|it| printable(it)).collect::<BTreeSet<_>>().into_iter()
 }
 
 /// The line about the cluster in the status of one shard.

@@ -282,6 +282,7 @@ fn notes(answers: &Answers<'_>) -> String {
     let mut text = difference(answers).map_or_else(String::new, |problem| problem + "\n");
     text.extend(last_executor(answers));
     text.extend(leader(answers).and_then(|it| it.cluster.as_ref()).map(cluster::describe));
+    text.extend(cluster::refusals(answers).map(|it| format!("Warning: {it}.\n")));
     if let Some(note) = leader(answers).and_then(|it| it.host_format.as_ref()?.note.as_ref()) {
         text += &format!("{}.\n", printable(note));
     }
