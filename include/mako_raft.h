@@ -230,7 +230,8 @@ enum mako_raft_status
     // Only from mako_raft_receipt_wait: the log was accepted, but is not committed and never will
     // be. It is safe to submit it again.
     MAKO_RAFT_LOST = 9,
-    // Only from mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now.
+    // From mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now. From a
+    // channel: its cluster epoch has ended.
     MAKO_RAFT_UNAVAILABLE = 10,
     // Only from mako_raft_receipt_wait: the log was accepted, and this replica will never learn or
     // apply its result. It may be committed, so submitting it again may apply it twice.
@@ -240,8 +241,16 @@ enum mako_raft_status
 typedef int32_t mako_raft_status;
 #endif // __cplusplus
 
+// A connection for the host's calls, between the leaders of two shards in one cluster epoch
+// (docs/cluster.md). Messages arrive whole and in order. One thread at a time sends or receives.
+//
+// Its functions return `MAKO_RAFT_UNAVAILABLE` if the epoch has ended, `MAKO_RAFT_UNFINISHED` after
+// the timeout, `MAKO_RAFT_SHUT_DOWN` if the channel is closed, and `MAKO_RAFT_IO` if it has failed.
+typedef struct mako_raft_channel mako_raft_channel;
+
 // The cluster of shards that a replica belongs to (docs/cluster.md). Any thread may use it, also
-// after the shutdown. Its functions do not wait for the replica, and return 0 or false for null.
+// after the shutdown. Its functions return 0 or false for null. Only opening and accepting a channel
+// wait for the replica.
 typedef struct mako_raft_cluster mako_raft_cluster;
 
 // Parks a host's workers between transactions. It needs no setup, and its functions ignore null.
@@ -1026,6 +1035,66 @@ mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
                                           mako_raft_pause_callback resume,
                                           void *context,
                                           mako_raft_destructor destructor);
+
+// Declares whether this host accepts channels. Call it with true before the host's first start.
+// With false, it also makes mako_raft_cluster_accept_channel return.
+void mako_raft_cluster_set_accepts_channels(const struct mako_raft_cluster *cluster,
+                                            bool accepts);
+
+// Whether the leader of `shard` accepts channels from this host in the epoch of its last start.
+// Both processes need level 10.
+bool mako_raft_cluster_accepts_channels(const struct mako_raft_cluster *cluster,
+                                        uint32_t shard);
+
+// Waits for the next channel from another shard. Returns null if this host accepts none, or the
+// replica has shut down.
+struct mako_raft_channel *mako_raft_cluster_accept_channel(const struct mako_raft_cluster *cluster);
+
+// Opens a channel to the leader of `shard` in `epoch`, and writes it to `channel`. The other host
+// learns `tag`, which may be the number of the worker. A failure has no effect in that shard.
+mako_raft_status mako_raft_cluster_open_channel(const struct mako_raft_cluster *cluster,
+                                                uint32_t shard,
+                                                uint64_t epoch,
+                                                uint32_t tag,
+                                                struct mako_raft_channel **channel);
+
+// The shard at the other end.
+uint32_t mako_raft_channel_shard(const struct mako_raft_channel *channel);
+
+// The cluster epoch that the channel belongs to.
+uint64_t mako_raft_channel_epoch(const struct mako_raft_channel *channel);
+
+// The number that the caller has given the channel.
+uint32_t mako_raft_channel_tag(const struct mako_raft_channel *channel);
+
+// Sends a message of at most 16 MiB. It waits only if the connection is full, and only while the
+// epoch runs. After an error, the other side does not get the message, and unless the error is
+// `MAKO_RAFT_INVALID`, the channel is closed.
+mako_raft_status mako_raft_channel_send(const struct mako_raft_channel *channel,
+                                        const char *data,
+                                        size_t size,
+                                        uint64_t timeout_ms);
+
+// Waits for a message while the epoch runs. Use it for a reply, and while locks are held. The bytes
+// are valid until the next message is received, or the channel is freed. After the timeout and the
+// end of the epoch, the channel is still open.
+mako_raft_status mako_raft_channel_receive(const struct mako_raft_channel *channel,
+                                           uint64_t timeout_ms,
+                                           const char **data,
+                                           size_t *size);
+
+// The same, but it waits until the channel is closed. The caller may start its epoch earlier and end
+// it later than this host, and needs a refusal meanwhile.
+mako_raft_status mako_raft_channel_next_call(const struct mako_raft_channel *channel,
+                                             const char **data,
+                                             size_t *size);
+
+// Ends the channel for both sides, and wakes the thread that waits on it. Any thread may call it.
+// The library closes a channel once every shard has left its epoch.
+void mako_raft_channel_close(const struct mako_raft_channel *channel);
+
+// Closes and frees a channel that no other thread uses.
+void mako_raft_channel_free(struct mako_raft_channel *channel);
 
 // Writes the Raft leader of the default shard as far as this replica knows it, with its address in
 // the member table. The shard need not be in a cluster, and the leader's host may not execute yet.

@@ -40,7 +40,7 @@ pub mod types;
 #[doc(inline)]
 pub use shard::{Applied, Error, Execution, Host, HostError, Log, Pending, Shard, State};
 #[doc(inline)]
-pub use shard::{Cancellation, Cluster, Digest, ExecutionStart, SaveMode, Worker, WorkerGate};
+pub use shard::{Cancellation, Channel, ChannelError, Cluster, Digest, ExecutionStart, SaveMode, Worker, WorkerGate};
 #[doc(hidden)]
 pub use sys::termination;
 #[doc(inline)]

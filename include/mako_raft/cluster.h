@@ -8,6 +8,7 @@
 #include <stdexcept>
 #include <string>
 
+#include "channel.h"
 #include "failover.h"
 
 namespace mako_raft {
@@ -20,7 +21,7 @@ struct ShardLeader {
   uint16_t port;
 };
 
-// Any thread may use it, also after the shutdown. No method waits for the replica.
+// Any thread may use it, also after the shutdown. Only opening and accepting a channel wait.
 class Cluster {
  public:
   // The cluster of the default shard. Create it after `setup`.
@@ -66,6 +67,30 @@ class Cluster {
   // Reports that the initial load has been submitted, or that there is none. Call it after every
   // start in epoch 0.
   void finish_load() const { mako_raft_cluster_finish_load(handle_.get()); }
+
+  // Declares whether this host accepts channels. Call it with true before the host's first start.
+  // With false, it also makes accept_channel return.
+  void set_accepts_channels(bool accepts) const {
+    mako_raft_cluster_set_accepts_channels(handle_.get(), accepts);
+  }
+  // Whether the leader of `shard` accepts channels from this host in the epoch of its last start.
+  bool accepts_channels(uint32_t shard) const {
+    return mako_raft_cluster_accepts_channels(handle_.get(), shard);
+  }
+
+  // Waits for the next channel from another shard. It is empty if this host accepts none, or the
+  // replica has shut down.
+  Channel accept_channel() const {
+    return Channel(mako_raft_cluster_accept_channel(handle_.get()));
+  }
+
+  // Opens a channel to the leader of `shard` in `epoch`. The other host learns `tag`, which may be
+  // the number of the worker. A ChannelError has no effect in that shard.
+  Channel open_channel(uint32_t shard, uint64_t epoch, uint32_t tag) const {
+    mako_raft_channel* channel = nullptr;
+    ChannelError::check(mako_raft_cluster_open_channel(handle_.get(), shard, epoch, tag, &channel));
+    return Channel(channel);
+  }
 
  private:
   std::unique_ptr<mako_raft_cluster, void (*)(mako_raft_cluster*)> handle_;

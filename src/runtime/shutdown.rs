@@ -235,7 +235,7 @@ impl Drop for Teardown {
         self.shutdown.stop_notifier();
         self.shutdown.event_loop.close();
         if let Some(cluster) = &self.shutdown.cluster {
-            cluster.set_wakeup(None);
+            cluster.shut_down();
         }
         // This may wait for the disk.
         for store in &self.stores {

@@ -80,7 +80,7 @@ pub(super) fn bind(
     let cluster = config.cluster.as_ref().map(|(cluster, _)| cluster);
     if let Some((cluster, peers)) = &config.cluster {
         check_cluster_host(config, &*host, cluster).map_err(StartError::Replica)?;
-        cluster.set_wakeup(Some(poller.wakeup().clone()));
+        cluster.set_wakeup(poller.wakeup().clone());
         let votes = config.groups.iter().any(|it| it.voters.contains(&config.me));
         if votes {
             transport.join_cluster(peers.clone());

@@ -121,7 +121,9 @@ fn cluster_of(configuration: &Configuration) -> Result<Option<(Cluster, ClusterP
         other_shards::read(&path, &place).inspect_err(warn).ok()
     });
     let learned = stored.unwrap_or_default();
-    Ok(Some((Cluster::new(place.clone()), ClusterPeers { place, shards, learned })))
+    let (channels, partitions) = (Arc::default(), configuration.topology.partitions.len());
+    let cluster = Cluster::new(place.clone(), Arc::clone(&channels));
+    Ok(Some((cluster, ClusterPeers { place, shards, learned, channels, partitions })))
 }
 
 fn describe(configuration: &Configuration, config: &RuntimeConfig) {

@@ -47,6 +47,7 @@ pub use crate::runtime::Cancellation;
 #[doc(inline)]
 pub use crate::runtime::{Cluster, ExecutionStart, Worker, WorkerGate};
 #[doc(inline)]
+pub use crate::transport::{Channel, ChannelError};
 pub use crate::types::cluster::{RunningEpoch, ShardMember};
 #[doc(inline)]
 pub use crate::types::digest::Digest;

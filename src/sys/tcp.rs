@@ -30,8 +30,8 @@ pub struct TcpState {
     pub min_round_trip_us: u64,
     /// The smoothed round trip.
     pub round_trip_us: u64,
-    /// The oldest segment has timed out and is still not acknowledged.
-    pub has_timed_out: bool,
+    /// How often the oldest segment has timed out without being acknowledged.
+    pub timeouts: u8,
 }
 
 /// Reads an option that consists of 32-bit words. Returns how many the kernel has filled in.
@@ -78,7 +78,7 @@ pub fn state(socket: impl AsFd) -> Option<TcpState> {
         queued: bytes(in_flight) + unsent as usize,
         min_round_trip_us: min_round_trip_us.min(round_trip_us).into(),
         round_trip_us: round_trip_us.into(),
-        has_timed_out: words[0].to_ne_bytes()[2] > 0,
+        timeouts: words[0].to_ne_bytes()[2],
     })
 }
 
@@ -148,7 +148,7 @@ mod tests {
     fn a_connection_whose_receiver_does_not_read_has_no_space_left() {
         let (mut sender, _receiver) = pair();
         let (idle, free) = (state(&sender).unwrap(), free_send_buffer(&sender).unwrap());
-        assert!(idle.queued == 0 && idle.window > 0 && !idle.has_timed_out && free > 0, "{idle:?}");
+        assert!(idle.queued == 0 && idle.window > 0 && idle.timeouts == 0 && free > 0, "{idle:?}");
         sender.set_nonblocking(true).unwrap();
         while sender.write(&[0; 1 << 16]).is_ok() {}
         let full = state(&sender).unwrap();

@@ -168,7 +168,8 @@ impl Transport {
 
     /// Keeps links to the other shards of a cluster. Call it before the first tick.
     pub fn join_cluster(&mut self, peers: ClusterPeers) {
-        self.cluster = Some(ClusterLinks::new(peers));
+        let links = self.cluster.insert(ClusterLinks::new(peers));
+        self.handshakes.allow_other_shards(links.handshakes_max());
     }
 
     /// `None` unless this process is a voter in a cluster.
@@ -221,6 +222,7 @@ impl Transport {
             Some(Source::Listener) => self.listener.wake(),
             Some(Source::Prober) => self.prober.wake(),
             Some(Source::Inquiries) => self.inquiries.wake(),
+            Some(Source::Channels) => self.cluster.iter_mut().for_each(|it| it.wake_channels()),
             Some(Source::Cluster(slot)) => self.cluster.iter_mut().for_each(|it| it.wake(slot)),
             None => {}
         }

@@ -12,7 +12,7 @@ pub const TOKENS: usize = 1 << 24;
 pub const BULK_SLOTS_MAX: usize = TOKENS_PER_LINK - 1;
 
 const TOKENS_PER_LINK: usize = 1 << 9;
-const FIRST_HANDSHAKE: usize = 3;
+const FIRST_HANDSHAKE: usize = 4;
 const FIRST_CLUSTER: usize = 1 << 19;
 const FIRST_LINK: usize = 1 << 20;
 const BOTH_DIRECTIONS: Interest = Interest::READABLE.add(Interest::WRITABLE);
@@ -23,6 +23,7 @@ pub enum Source {
     Listener,
     Inquiries,
     Prober,
+    Channels,
     Handshake(usize),
     Cluster(usize),
     Control { link: usize },
@@ -48,6 +49,7 @@ impl Poller {
             Source::Listener => 0,
             Source::Inquiries => 1,
             Source::Prober => 2,
+            Source::Channels => 3,
             Source::Handshake(slot) => FIRST_HANDSHAKE + slot,
             Source::Cluster(slot) => FIRST_CLUSTER + slot,
             Source::Control { link } => FIRST_LINK + link * TOKENS_PER_LINK,
@@ -62,6 +64,7 @@ impl Poller {
             0 => Source::Listener,
             1 => Source::Inquiries,
             2 => Source::Prober,
+            3 => Source::Channels,
             number @ FIRST_HANDSHAKE..FIRST_CLUSTER => Source::Handshake(number - FIRST_HANDSHAKE),
             number @ FIRST_CLUSTER..FIRST_LINK => Source::Cluster(number - FIRST_CLUSTER),
             number @ FIRST_LINK..TOKENS => {

@@ -1,7 +1,9 @@
 //! What a transport is told when it is bound, what it counts, and how binding fails.
 
 use std::fmt;
+use std::sync::Arc;
 
+use super::cluster::Channels;
 use crate::ids::{Levels, ProcessId, RunId};
 use crate::types::cluster::{Listing, Place, ShardMember};
 
@@ -41,7 +43,7 @@ pub struct FormerFiles {
     pub peers: Vec<(ProcessId, String, u16)>,
 }
 
-/// What the cluster file says.
+/// What the links to the other shards of a cluster need.
 #[derive(Debug, Clone)]
 pub struct ClusterPeers {
     /// This shard.
@@ -50,6 +52,10 @@ pub struct ClusterPeers {
     pub shards: Vec<Listing>,
     /// By shard: the voters that this replica has stored. It may be empty.
     pub learned: Vec<Vec<ShardMember>>,
+    /// Shared with the host.
+    pub channels: Arc<Channels>,
+    /// A host usually opens a channel to each shard for each of its partitions.
+    pub partitions: usize,
 }
 
 /// Where another process listens.

@@ -151,6 +151,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The cluster of {{ $labels.instance }} waits for shard {{ $value }}, so nothing is acknowledged"
+      - alert: MakoRaftClusterCallsFailing
+        expr: mako_raft_cluster_calls_failing == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The calls of {{ $labels.instance }} to another shard keep failing"
       - alert: MakoRaftClusterHalted
         expr: mako_raft_cluster_halted == 1
         labels: {severity: critical}

@@ -331,6 +331,19 @@ tests:
             exp_annotations:
               summary: "The cluster of a1 is halted, and needs an operator"
 
+  - name: calls that keep failing alert at once
+    interval: 1m
+    input_series:
+      - {series: 'mako_raft_cluster_calls_failing{instance="a1"}', values: 0 1}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: MakoRaftClusterCallsFailing, exp_alerts: []}
+      - eval_time: 1m
+        alertname: MakoRaftClusterCallsFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a1}
+            exp_annotations:
+              summary: "The calls of a1 to another shard keep failing"
+
   - name: timestamps alert from half of their limit
     interval: 1m
     input_series:

@@ -8,7 +8,8 @@ use crate::shard::ShardMember;
 use crate::{helper, Cluster};
 
 /// The cluster of shards that a replica belongs to (docs/cluster.md). Any thread may use it, also
-/// after the shutdown. Its functions do not wait for the replica, and return 0 or false for null.
+/// after the shutdown. Its functions return 0 or false for null. Only opening and accepting a channel
+/// wait for the replica.
 pub struct mako_raft_cluster(Cluster);
 
 impl mako_raft_cluster {
@@ -57,7 +58,7 @@ pub unsafe extern "C" fn mako_raft_get_leader(leader: *mut mako_raft_cluster_lea
 
 /// # Safety
 /// `cluster` is null or a live handle.
-unsafe fn with<T: Default>(
+pub(super) unsafe fn with<T: Default>(
     cluster: *const mako_raft_cluster,
     act: impl FnOnce(&Cluster) -> T,
 ) -> T {
@@ -145,7 +146,7 @@ pub unsafe extern "C" fn mako_raft_cluster_call_failed(
     epoch: u64,
 ) {
     // SAFETY: null or a live handle.
-    unsafe { with(cluster, |it| it.call_failed(epoch)) }
+    infallible((), || unsafe { with(cluster, |it| it.call_failed(epoch)) });
 }
 
 /// Reports that the initial load has been submitted, or that there is none. Call it after every

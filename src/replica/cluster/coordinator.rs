@@ -106,6 +106,7 @@ impl Partner {
 pub struct Cluster {
     place: Place,
     incarnation: u32,
+    accepts_channels: bool,
     reports: Reports,
     stage: Stage,
     /// The host or an operator has asked for a planned end of this leadership's epoch.
@@ -118,6 +119,7 @@ impl Cluster {
     pub fn new(place: Place, run: RunId) -> Self {
         Self {
             incarnation: run.tag(),
+            accepts_channels: false,
             reports: Reports::new(place.shard, place.shards),
             place,
             stage: Stage::Outside,
@@ -131,6 +133,10 @@ impl Cluster {
     }
 
     // Events.
+
+    pub fn set_accepts_channels(&mut self, accepts: bool) {
+        self.accepts_channels = accepts;
+    }
 
     /// Returns whether the report has news.
     pub fn receive(&mut self, shard: u16, report: ShardReport, now: Time) -> bool {
@@ -225,6 +231,19 @@ impl Cluster {
         matches!(self.stage, Stage::Running(_)) && !self.reports.has_expired(shard, now)
     }
 
+    /// The report of another shard, if it is still being repeated.
+    pub fn fresh_report(&self, shard: u16, now: Time) -> Option<&ShardReport> {
+        let (_, report) = self.reports.known().find(|&(it, _)| it == shard)?;
+        (!self.reports.has_expired(shard, now)).then_some(report)
+    }
+
+    /// The incarnations of all leaders, while this one executes `epoch`.
+    pub fn incarnations(&self, epoch: u64) -> Option<Vec<u32>> {
+        let Stage::Running(running) = &self.stage else { return None };
+        let incarnations = running.leaders.iter().map(|it| it.incarnation);
+        (self.reports.own()?.opening.epoch == epoch).then(|| incarnations.collect())
+    }
+
     /// An operator has asked this shard or another to move the leaders to `region`.
     pub fn is_requested(&self, region: &str) -> bool {
         gathering::requests(&self.reports).any(|it| it == region)
@@ -273,6 +292,7 @@ impl Cluster {
         let is_forced = listed.is_some_and(|it| view.ancestors.contains(&it.lineage));
         let incarnations = own.incarnations.get_or_insert_with(Incarnations::default);
         (incarnations.own, incarnations.is_forced) = (self.incarnation, is_forced);
+        incarnations.accepts_channels = self.accepts_channels;
         incarnations.partners.clear();
         if let Stage::Running(running) = &self.stage {
             incarnations.partners.extend(running.leaders.iter().map(|it| it.incarnation));
@@ -311,6 +331,7 @@ impl Cluster {
         let executor = |it| in_epoch(it).filter(|it| it.executes);
         let executors: Vec<_> = self.reports.all().map(executor).collect::<Option<_>>()?;
         let leaders = executors.iter().map(|it| it.leader.clone()).collect();
+        let has_channels = executors.iter().map(|it| it.accepts_channels()).collect();
         self.stage = Stage::Running(Running {
             since: view.now,
             leaders: executors.into_iter().map(Partner::of).collect(),
@@ -320,7 +341,7 @@ impl Cluster {
             released_at: Time(0),
             backup: BackupStage::Unrequested,
         });
-        Some(Action::Start(RunningEpoch { number: epoch.opening.epoch, leaders }))
+        Some(Action::Start(RunningEpoch { number: epoch.opening.epoch, leaders, has_channels }))
     }
 
     /// An announced host answers a planned seal with one of its own, because other shards may have
@@ -503,7 +524,8 @@ impl Cluster {
             (Some(it), _) => (ClusterState::Running, it.released),
         };
         let epoch = epoch.map_or(0, |it| it.opening.epoch);
-        ClusterStatus { place: self.place.clone(), state, epoch, watermark, waits_for, problem }
+        let (place, failing_calls) = (self.place.clone(), view.links.calls().problem(view.now));
+        ClusterStatus { place, state, epoch, watermark, waits_for, problem, failing_calls }
     }
 }
 

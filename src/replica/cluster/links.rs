@@ -1,11 +1,13 @@
 //! Which voters of the other shards this one has a link to, judging by their heartbeats.
 //!
 //! A link works if each side hears the other, because two leaders need reports in both directions.
+//! It also counts as missing while the host's calls over it keep failing.
 
 use std::collections::BTreeMap;
 
+use super::calls::Calls;
 use crate::ids::Time;
-use crate::types::cluster::{Heartbeat, Place, HEARTBEAT_MS};
+use crate::types::cluster::{Heartbeat, Place, ShardReport, HEARTBEAT_MS};
 use crate::types::message::{LeaderLink, ShardReach};
 
 /// The default has no other shards.
@@ -16,6 +18,7 @@ pub struct ShardLinks {
     own: Heartbeat,
     repeat_at: Time,
     has_changed: bool,
+    calls: Calls,
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +48,20 @@ impl ShardLinks {
         other.heard.insert(from, (heartbeat, now));
     }
 
+    pub fn calls(&self) -> &Calls {
+        &self.calls
+    }
+
+    /// See [`Calls::channel_failed`].
+    pub fn channel_failed(&mut self, shard: u16, report: &ShardReport, cause: String, now: Time) {
+        self.has_changed |= self.calls.channel_failed(shard, report, cause, now);
+    }
+
+    /// See [`Calls::epoch_failed`].
+    pub fn epoch_failed(&mut self, epoch: u64, leaders: Vec<u32>, now: Time) {
+        self.calls.epoch_failed(epoch, leaders, now);
+    }
+
     /// Forgets the voters that have been silent. Returns whether [`Self::reach`] may have changed.
     pub fn tick(&mut self, silence_ms: u64, now: Time) -> bool {
         for other in self.others.values_mut() {
@@ -53,6 +70,7 @@ impl ShardLinks {
             other.has_news |= other.heard.len() < before;
             self.has_changed |= other.heard.len() < before;
         }
+        self.has_changed |= self.calls.expire(now);
         std::mem::take(&mut self.has_changed)
     }
 
@@ -68,7 +86,8 @@ impl ShardLinks {
             (self.own, self.repeat_at) = (own, now.plus_millis(HEARTBEAT_MS));
         }
         let heartbeat = |(&shard, other): (&u16, &mut OtherShard)| {
-            let hears = || Some(other.heard.keys().cloned().collect());
+            let works = |name: &&String| !self.calls.is_broken(shard, name);
+            let hears = || Some(other.heard.keys().filter(works).cloned().collect());
             (std::mem::take(&mut other.has_news) || is_due)
                 .then(|| (shard, Heartbeat { hears: hears(), ..self.own.clone() }))
         };
@@ -80,16 +99,19 @@ impl ShardLinks {
         let is_whole = |it: &ShardReach| {
             it.leader == LeaderLink::Working && it.unlinked.as_ref().is_some_and(Vec::is_empty)
         };
-        let all = self.others.iter().map(|(&shard, other)| other.reach(shard, me));
+        let all = self.others.iter().map(|(&shard, other)| other.reach(shard, me, &self.calls));
         all.filter(|it| !is_whole(it)).collect()
     }
 }
 
 impl OtherShard {
-    fn reach(&self, shard: u16, me: &str) -> ShardReach {
+    fn reach(&self, shard: u16, me: &str, calls: &Calls) -> ShardReach {
         let hears_me =
             |it: &Heartbeat| it.hears.as_ref().is_none_or(|it| it.iter().any(|it| it == me));
-        let is_linked = |name: &String| self.heard.get(name).is_some_and(|(it, _)| hears_me(it));
+        let is_linked = |name: &String| {
+            self.heard.get(name).is_some_and(|(it, _)| hears_me(it))
+                && !calls.is_broken(shard, name)
+        };
         let heartbeats = || self.heard.values().map(|(it, _)| it);
         let latest = heartbeats().max_by_key(|it| (it.term, it.leader.is_some()));
         let leader = match latest.and_then(|it| it.leader.as_ref()) {

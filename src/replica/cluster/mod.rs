@@ -9,10 +9,12 @@
 //! - `opening.rs`: the next opening, and whether a shard has lost data
 //! - `gathering.rs`: the region in which all leaders should be
 //! - `links.rs`: the links of this voter to those of the other shards
+//! - `calls.rs`: whether the host's calls keep failing
 //! - `relocation.rs`: where leadership moves if two leaders have no link
 //!
 //! The state in the Raft log is in `types/log_start/timestamps.rs`.
 
+mod calls;
 mod coordinator;
 mod gathering;
 mod links;

@@ -35,7 +35,25 @@ impl Replica {
     /// A call of the host to another shard has failed in `epoch`. Report it like a refusal: before
     /// any later promise, and before the return of the stop callback.
     pub fn cluster_call_failed(&mut self, epoch: u64) {
+        if let Some(leaders) = self.cluster.as_deref().and_then(|it| it.incarnations(epoch)) {
+            self.shard_links.epoch_failed(epoch, leaders, self.clock.moment());
+        }
         self.with_host(|host, view| host.call_failed(epoch, view));
+    }
+
+    /// A channel to the leader of `shard` has failed, or could not be opened.
+    pub fn cluster_channel_failed(&mut self, shard: u16, cause: String) {
+        let now = self.clock.moment();
+        if let Some(report) = self.cluster.as_deref().and_then(|it| it.fresh_report(shard, now)) {
+            self.shard_links.channel_failed(shard, report, cause, now);
+        }
+    }
+
+    /// The other leaders learn this from the reports.
+    pub fn set_accepts_channels(&mut self, accepts: bool) {
+        if let Some(cluster) = &mut self.cluster {
+            cluster.set_accepts_channels(accepts);
+        }
     }
 
     /// Asks for a planned end of `epoch`, if this host executes it. For epoch 0, that means that the
@@ -167,6 +185,7 @@ impl Replica {
             epoch: epoch.opening.epoch,
             watermark: epoch.released,
             waits_for: Some(epoch.place.shard),
+            failing_calls: None,
             problem: Some(format!(
                 "This replica cannot lead, because its data belongs to {}, but {configured}; \
                  restart it with the right cluster file",
@@ -288,6 +307,9 @@ impl Replica {
         };
         let problem = self.cluster_status().filter(is_news).and_then(|it| it.problem);
         let now = self.now();
+        if let Some(text) = self.shard_links.calls().problem(now) {
+            self.warn("calls", text);
+        }
         self.cluster_waits_since =
             problem.as_ref().map(|_| self.cluster_waits_since.unwrap_or(now));
         let has_lasted = |since| now.millis_since(since) >= WARN_AFTER_MS;

@@ -7,8 +7,8 @@ use crate::replica::config::STANDING_MS;
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::output::Severity;
 use crate::replica::timing::link_monitor::PROGRESS_BYTES;
-use crate::types::cluster::Heartbeat;
-use crate::types::message::LinkReport;
+use crate::types::cluster::{Heartbeat, ShardReport};
+use crate::types::message::{LeaderLink, LinkReport};
 
 /// A link is missing after this many standings or heartbeats have failed to arrive.
 const SILENT_INTERVALS: u64 = 4;
@@ -100,9 +100,21 @@ impl Replica {
         };
         let mut candidates: Vec<Reach> = others.iter().copied().filter(can_take_over).collect();
         candidates.sort_by_key(|&(it, _)| self.is_drained(it) || self.registry.is_leaving(it));
-        let (own, led_ms) =
-            ((cluster.place().shard, &self.link_report), followers.leading.led_ms(now));
-        self.relocation.choose(own, &candidates, |it| cluster.runs_with(it, now), (led_ms, now))
+        let calls_fail = |shard| {
+            let is_broken =
+                |it: &ShardReport| self.shard_links.calls().is_broken(shard, &it.leader.name);
+            cluster.fresh_report(shard, now).is_some_and(is_broken)
+        };
+        // If only calls fail, the shards still serve, so a move that is no better is not tried.
+        let serves = self
+            .link_report
+            .shards
+            .iter()
+            .all(|it| it.leader == LeaderLink::Working || calls_fail(it.shard));
+        let led_ms = if serves { 0 } else { followers.leading.led_ms(now) };
+        let works = |shard| cluster.runs_with(shard, now) && !calls_fail(shard);
+        let own = (cluster.place().shard, &self.link_report);
+        self.relocation.choose(own, &candidates, works, (led_ms, now))
     }
 
     fn reaches_quorum(&self, links: &LinkReport, quorum: usize) -> bool {

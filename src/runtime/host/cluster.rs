@@ -6,21 +6,19 @@ use std::sync::{Arc, Mutex};
 use crate::replica::Replica;
 use crate::runtime::threads::sync::locked;
 use crate::runtime::threads::wakeup::Wakeup;
+use crate::transport::{Channel, ChannelError, Channels, Incident};
 use crate::types::cluster::{Place, RunningEpoch};
-
-/// No epoch has this number.
-const NONE: u64 = u64::MAX;
 
 /// The cluster of shards that this one belongs to. `docs/cluster.md` says what a host must do.
 ///
-/// Clones refer to the same replica, and may outlive it. No method waits for the replica.
+/// Clones refer to the same replica, and may outlive it. Only opening and accepting a channel wait.
 #[derive(Clone)]
 pub struct Cluster(Arc<Shared>);
 
 struct Shared {
     place: Place,
     epoch: Mutex<Arc<RunningEpoch>>,
-    running: AtomicU64,
+    channels: Arc<Channels>,
     clock: AtomicU64,
     /// The epoch of the backup that this replica should prepare, or 0.
     backup_epoch: AtomicU64,
@@ -57,7 +55,7 @@ impl Cluster {
     /// must not wait for other shards any more: it wakes the workers that do, and frees the locks
     /// that other shards hold here.
     pub fn is_running(&self, epoch: u64) -> bool {
-        epoch != NONE && self.0.running.load(Ordering::Acquire) == epoch
+        self.0.channels.is_running(epoch)
     }
 
     /// The highest timestamp that any shard is known to have used. Raise the host's clock to it
@@ -69,11 +67,10 @@ impl Cluster {
     /// A call to another shard has failed, so its effect is unknown. This ends `epoch` in all shards,
     /// and is ignored if that is over. Call it before the worker parks or promises.
     pub fn call_failed(&self, epoch: u64) {
-        if epoch != NONE {
+        if let Some(next) = epoch.checked_add(1) {
             // Another thread that sees the end may let the stop callback return, so this comes first.
-            self.0.failed.fetch_max(epoch + 1, Ordering::AcqRel);
-            let _ =
-                self.0.running.compare_exchange(epoch, NONE, Ordering::AcqRel, Ordering::Relaxed);
+            self.0.failed.fetch_max(next, Ordering::AcqRel);
+            self.0.channels.end(epoch);
             self.wake();
         }
     }
@@ -82,6 +79,46 @@ impl Cluster {
     pub fn finish_load(&self) {
         self.0.is_loaded.store(true, Ordering::Release);
         self.wake();
+    }
+
+    /// Declares whether this host accepts channels. Call it with `true` before the host's first
+    /// start. With `false`, it also makes [`Self::accept_channel`] return.
+    pub fn set_accepts_channels(&self, accepts: bool) {
+        self.0.channels.set_accepting(accepts);
+    }
+
+    /// Waits for the next channel from another shard. Returns `None` if this host accepts none, or the
+    /// replica has shut down.
+    pub fn accept_channel(&self) -> Option<Channel> {
+        self.0.channels.accept()
+    }
+
+    /// Opens a channel to the leader of `shard` in `epoch`. The other host learns `tag`, which may be
+    /// the number of the worker.
+    ///
+    /// # Errors
+    /// A failure has no effect in that shard, so it only has to abort the transaction.
+    pub fn open_channel(&self, shard: u32, epoch: u64, tag: u32) -> Result<Channel, ChannelError> {
+        let running = self.epoch();
+        let cause = match running.leaders.get(shard as usize) {
+            _ if shard == self.shard() || shard >= self.shards() => {
+                "it is not another shard of this cluster"
+            }
+            _ if running.number != epoch || !self.is_running(epoch) => {
+                return Err(ChannelError::EpochEnded)
+            }
+            None => "epoch 0 has no calls between shards",
+            Some(_) if !running.accepts_channels(shard) => {
+                "the host of its leader accepts none, or one of the two processes lacks level 10"
+            }
+            Some(leader) => {
+                return self
+                    .0
+                    .channels
+                    .open((shard as u16, &leader.name), (epoch, tag), || self.wake());
+            }
+        };
+        Err(ChannelError::Invalid(format!("no channel to shard {shard}: {cause}")))
     }
 
     fn wake(&self) {
@@ -93,12 +130,12 @@ impl Cluster {
 
 /// The runtime's side.
 impl Cluster {
-    pub(crate) fn new(place: Place) -> Self {
+    pub(crate) fn new(place: Place, channels: Arc<Channels>) -> Self {
         let (epoch, clock, backup_epoch, failed, is_loaded, wakeup) = Default::default();
         Self(Arc::new(Shared {
             place,
             epoch,
-            running: NONE.into(),
+            channels,
             clock,
             backup_epoch,
             failed,
@@ -111,16 +148,22 @@ impl Cluster {
         &self.0.place
     }
 
-    pub(in crate::runtime) fn set_wakeup(&self, wakeup: Option<Arc<Wakeup>>) {
-        *locked(&self.0.wakeup) = wakeup;
+    pub(in crate::runtime) fn set_wakeup(&self, wakeup: Arc<Wakeup>) {
+        *locked(&self.0.wakeup) = Some(wakeup);
+    }
+
+    /// The event loop has ended.
+    pub(in crate::runtime) fn shut_down(&self) {
+        *locked(&self.0.wakeup) = None;
+        self.0.channels.shut_down();
     }
 
     pub(in crate::runtime) fn set_epoch(&self, epoch: Option<Arc<RunningEpoch>>) {
-        let number = epoch.as_ref().map_or(NONE, |it| it.number);
+        let number = epoch.as_ref().map(|it| it.number);
         if let Some(epoch) = epoch {
             *locked(&self.0.epoch) = epoch;
         }
-        self.0.running.store(number, Ordering::Release);
+        self.0.channels.set_running(number);
     }
 
     pub(in crate::runtime) fn publish(&self, replica: &Replica) {
@@ -140,10 +183,19 @@ impl Cluster {
 
     /// The host must stop without waiting for other shards.
     pub(in crate::runtime) fn interrupt(&self) {
-        self.call_failed(self.0.running.load(Ordering::Acquire));
+        if let Some(epoch) = self.0.channels.running() {
+            self.call_failed(epoch);
+        }
     }
 
     pub(in crate::runtime) fn report_requests(&self, replica: &mut Replica) {
+        replica.set_accepts_channels(self.0.channels.is_accepting());
+        for incident in self.0.channels.take_incidents() {
+            match incident {
+                Incident::Failure(shard, cause) => replica.cluster_channel_failed(shard, cause),
+                Incident::Untrusted(epoch) => _ = replica.end_cluster_epoch(epoch),
+            }
+        }
         if self.0.failed.load(Ordering::Acquire) > 0 {
             replica.cluster_call_failed(self.0.failed.swap(0, Ordering::AcqRel) - 1);
         }

@@ -25,6 +25,8 @@ pub struct ClusterReport {
     pub waits_for: Option<u16>,
     /// Why the cluster does not serve, and what the operator can do.
     pub problem: Option<String>,
+    /// Present while the host's calls to other shards keep failing.
+    pub failing_calls: Option<String>,
     /// Each connected process that claims to belong to another shard and is not believed, or that
     /// does not believe this one. It does not affect the exit status.
     pub refusals: Vec<String>,

@@ -97,8 +97,13 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
         let advice = status.advice.as_deref().map(|advice| advice.trim_end_matches('.'));
         problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
         problems.extend(split(status));
-        problems
-            .extend(status.cluster.iter().flat_map(|it| &it.problem).map(|it| format!("{it}.")));
+        problems.extend(
+            status
+                .cluster
+                .iter()
+                .flat_map(|it| it.problem.iter().chain(&it.failing_calls))
+                .map(|it| format!("{it}.")),
+        );
         problems.extend(status.check.and_then(|it| Checks::of(it).problem()));
         let watermark = status.watermark.and_then(|it| it.problem().or_else(|| it.warning()));
         problems.extend(watermark.map(|text| text + "."));

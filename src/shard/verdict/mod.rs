@@ -146,7 +146,11 @@ fn control_socket_problem((name, answer): (String, &Report)) -> Option<String> {
 }
 
 fn cluster_problem((name, answer): (String, &Report)) -> Option<String> {
-    Some(format!("{name}: {}.", printable(answer.cluster.as_ref()?.problem.as_ref()?)))
+    let cluster = answer.cluster.as_ref()?;
+    Some(format!(
+        "{name}: {}.",
+        printable(cluster.problem.as_ref().or(cluster.failing_calls.as_ref())?)
+    ))
 }
 
 /// These replicas still trust their previous CA, and would not survive a restart.

@@ -1,7 +1,7 @@
 //! Why a process of another shard is refused, in words for the operators of both sides.
 
 use super::targets::Key;
-use crate::types::cluster::{Directory, Hello, Place, ShardMember};
+use crate::types::cluster::{ChannelRequest, Directory, Hello, Place, ShardMember};
 use crate::types::members::HostAddress;
 
 /// `expected` is the shard in which the cluster file lists the dialled process.
@@ -55,6 +55,65 @@ pub fn objection(directory: &Directory, hello: &Hello) -> Option<String> {
     ))
 }
 
+/// The caller's epoch runs only after this shard has opened it, so a wrong epoch is not a race.
+pub fn check_channel(
+    ours: &Place,
+    directory: &Directory,
+    request: &ChannelRequest,
+) -> Result<(), String> {
+    let &ChannelRequest { ref from, lineage, to_shard, epoch, .. } = request;
+    check_place(ours, from, None)?;
+    if to_shard != ours.shard {
+        Err(format!("the channel is for shard {to_shard}, and has reached shard {}", ours.shard))
+    } else if !directory.lists(from.shard, lineage) {
+        Err(format!("the lineage {lineage:016x} is not that of shard {}", from.shard))
+    } else if epoch != directory.opening().epoch {
+        Err(format!("shard {to_shard} is in epoch {}, not {epoch}", directory.opening().epoch))
+    } else {
+        Ok(())
+    }
+}
+
 pub fn describe((shard, ShardMember { name, host, port }): &Key) -> String {
     format!("process {name} of shard {shard} ({})", HostAddress::parse(host).with_port(*port))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::cluster::{Listing, Opening, Participant, ShardIdentity};
+
+    fn place(name: &str, shard: u16) -> Place {
+        Place { name: name.to_owned(), shard, shards: 3 }
+    }
+
+    fn directory() -> Directory {
+        let listing = Listing { name: Some("east".to_owned()), voters: Vec::new() };
+        let mut directory = Directory::new(vec![listing; 3], Vec::new());
+        let shards = [5, 6, 7].map(|lineage| Participant { lineage, seal: 0 }).into();
+        directory.set_opening(Opening { epoch: 9, shards, ..Opening::default() });
+        directory
+    }
+
+    #[test]
+    fn only_a_shard_of_the_running_epoch_gets_a_channel() {
+        let check = |name, lineage, to_shard, epoch| {
+            let request = ChannelRequest { from: place(name, 1), lineage, to_shard, epoch, tag: 0 };
+            check_channel(&place("production", 0), &directory(), &request)
+        };
+        assert_eq!(check("production", 6, 0, 9), Ok(()));
+        assert!(check("staging", 6, 0, 9).unwrap_err().contains("named \"staging\""));
+        assert!(check("production", 7, 0, 9).unwrap_err().contains("lineage"));
+        assert!(check("production", 6, 2, 9).unwrap_err().contains("for shard 2"));
+        assert!(check("production", 6, 0, 8).unwrap_err().contains("epoch 9, not 8"));
+    }
+
+    #[test]
+    fn names_are_compared_only_if_both_are_known() {
+        for (name, is_refused) in [(None, false), (Some("east"), false), (Some("west"), true)] {
+            let identity = Some(ShardIdentity { name: name.map(Into::into), lineage: None });
+            let hello = Hello { place: place("production", 1), voters: Vec::new(), identity };
+            assert_eq!(objection(&directory(), &hello).is_some(), is_refused);
+        }
+    }
 }

@@ -8,7 +8,7 @@ use crate::transport::encryption::Channel;
 use crate::types::checksum::crc32c;
 use crate::types::cluster::ClusterMessage;
 
-const HEADER_BYTES: usize = 8;
+pub const HEADER_BYTES: usize = 8;
 /// Enough for the largest report and the most voters.
 const BODY_BYTES_MAX: usize = 64 << 10;
 /// A process that has not read this much is disconnected.
@@ -20,7 +20,30 @@ const READS_MAX: usize = 32;
 /// The frame of `message`.
 pub fn frame(message: &ClusterMessage) -> Vec<u8> {
     let body = message.encode();
-    [&(body.len() as u32).to_le_bytes(), &crc32c(&body).to_le_bytes(), &body[..]].concat()
+    [&header(&body), &body[..]].concat()
+}
+
+pub fn header(body: &[u8]) -> [u8; HEADER_BYTES] {
+    (body.len() as u64 | u64::from(crc32c(body)) << 32).to_le_bytes()
+}
+
+/// The body of a frame, and the bytes after it.
+type Split<'a> = (&'a [u8], &'a [u8]);
+
+/// `None` if the first frame is not complete yet.
+pub fn split_frame(bytes: &[u8], body_bytes_max: usize) -> Result<Option<Split<'_>>, &'static str> {
+    let Some((mut header, after)) = bytes.split_at_checked(HEADER_BYTES) else { return Ok(None) };
+    let (length, checksum) = (header.get_u32_le() as usize, header.get_u32_le());
+    match after.split_at_checked(length) {
+        _ if length > body_bytes_max => Err("a frame that is too long"),
+        Some((body, _)) if crc32c(body) != checksum => Err("a damaged frame"),
+        split => Ok(split),
+    }
+}
+
+/// What follows the request for a channel belongs to the host.
+fn opens_channel(messages: &[ClusterMessage]) -> bool {
+    matches!(messages.last(), Some(ClusterMessage::OpenChannel(_)))
 }
 
 /// The bytes of an established connection.
@@ -64,21 +87,22 @@ impl Frames {
             };
             self.received.extend_from_slice(&buffer[..count]);
             self.parse(messages).map_err(|what| io::Error::other(format!("it has sent {what}")))?;
+            if opens_channel(messages) {
+                return Ok(false);
+            }
         }
         Ok(true)
     }
 
+    /// The bytes that have not been parsed, or `None` if some have not been sent.
+    pub fn into_received(self) -> Option<Vec<u8>> {
+        self.unsent.is_empty().then_some(self.received)
+    }
+
     fn parse(&mut self, messages: &mut Vec<ClusterMessage>) -> Result<(), &'static str> {
         let mut rest = &self.received[..];
-        while let Some((mut header, after)) = rest.split_at_checked(HEADER_BYTES) {
-            let (length, checksum) = (header.get_u32_le() as usize, header.get_u32_le());
-            if length > BODY_BYTES_MAX {
-                return Err("a frame that is too long");
-            }
-            let Some((body, after)) = after.split_at_checked(length) else { break };
-            if crc32c(body) != checksum {
-                return Err("a damaged frame");
-            }
+        while !opens_channel(messages) {
+            let Some((body, after)) = split_frame(rest, BODY_BYTES_MAX)? else { break };
             messages.push(ClusterMessage::decode(Bytes::copy_from_slice(body))?);
             rest = after;
         }

@@ -7,6 +7,7 @@ use super::connection::{frame, Frames};
 use super::targets::Key;
 use crate::ids::{Level, Levels, Time};
 use crate::tls::Session;
+use crate::transport::encryption::Channel;
 use crate::transport::handshake::{
     explain_failure, Context, Dial, Established, Failure, Handshake, Purpose, Stage, OTHER_SHARD,
 };
@@ -122,6 +123,18 @@ impl Link {
 
     pub fn address(&self) -> SocketAddr {
         self.connection.address()
+    }
+
+    /// For a channel: the connection, and the bytes that have arrived after the last message.
+    pub fn into_parts(self) -> io::Result<(Channel, Vec<u8>)> {
+        let connection = self.connection.into_channel();
+        let received =
+            self.frames.and_then(Frames::into_received).filter(|_| !connection.has_unsent());
+        Ok((connection, received.ok_or_else(|| io::Error::other("the connection has ended"))?))
+    }
+
+    pub fn is_encrypted(&mut self) -> bool {
+        self.connection.channel_mut().session().is_some()
     }
 
     pub fn is_established(&self) -> bool {

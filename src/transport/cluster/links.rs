@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use super::admission::{self, check_name, check_place, describe};
+use super::channel::{Connector, CONNECTIONS_MAX};
 use super::connection::frame;
 use super::link::{report_frame, End, Link, Standing};
 use super::targets::{Attempt, Key, Targets};
@@ -19,7 +20,7 @@ use crate::types::cluster::{
 use crate::types::link::{LinkError, LinkTarget};
 
 /// The limit on accepted connections, for each shard.
-const ACCEPTED_MAX: usize = 32;
+const ACCEPTED_MAX: usize = 32 + 2 * CONNECTIONS_MAX;
 /// Two ticks that are this far apart mean that the event loop was held up.
 const HELD_UP_MS: u64 = 150;
 
@@ -29,6 +30,7 @@ pub struct ClusterLinks {
     /// The directory has voters that have not been stored yet.
     has_learned: bool,
     targets: Targets,
+    connector: Connector,
     /// A link or the opening has changed since the last tick.
     has_changed: bool,
     /// The index is part of the socket's poll token.
@@ -45,7 +47,9 @@ pub struct ClusterLinks {
 }
 
 impl ClusterLinks {
-    pub fn new(ClusterPeers { place, shards, learned }: ClusterPeers) -> Self {
+    pub fn new(
+        ClusterPeers { place, shards, learned, channels, partitions }: ClusterPeers,
+    ) -> Self {
         let own = shards[usize::from(place.shard)].clone();
         let identity = Some(ShardIdentity { name: own.name, lineage: None });
         Self {
@@ -53,6 +57,7 @@ impl ClusterLinks {
             directory: Directory::new(shards, learned),
             has_learned: false,
             targets: Targets::new(),
+            connector: Connector::new(channels, partitions),
             has_changed: true,
             slots: Vec::new(),
             ready: BTreeSet::new(),
@@ -63,6 +68,11 @@ impl ClusterLinks {
             ticked_at: Time(0),
             tls_reloads: 0,
         }
+    }
+
+    /// How many handshakes the other leaders may begin at once, after a change of epoch.
+    pub fn handshakes_max(&self) -> usize {
+        CONNECTIONS_MAX * usize::from(self.own.place.shards - 1)
     }
 
     // What this process says.
@@ -82,6 +92,7 @@ impl ClusterLinks {
         }
         if let Some(opening) = opening.filter(|&it| it != self.directory.opening()) {
             self.directory.set_opening(opening.clone());
+            self.connector.epoch_opened(opening.epoch);
             self.has_changed = true;
         }
     }
@@ -258,6 +269,9 @@ impl ClusterLinks {
     fn check_links(&mut self, context: &Context) {
         let (reloads, now) = (context.encryption.map_or(0, |it| it.tls().reloads()), context.now);
         let has_new_files = std::mem::replace(&mut self.tls_reloads, reloads) != reloads;
+        if let Some(encryption) = context.encryption.filter(|_| has_new_files) {
+            self.connector.check_trust(encryption.tls());
+        }
         let was_held_up =
             now.millis_since(std::mem::replace(&mut self.ticked_at, now)) >= HELD_UP_MS;
         for (slot, link) in self.slots.iter_mut().enumerate() {
@@ -281,6 +295,7 @@ impl ClusterLinks {
 
     pub fn tick(&mut self, context: &Context, events: &mut EventQueue) {
         self.check_links(context);
+        self.connector.wake();
         if context.now >= self.stand_in_at {
             self.stand_in_at = context.now.plus_millis(HEARTBEAT_MS);
             self.report_earlier_releases(events);
@@ -318,6 +333,11 @@ impl ClusterLinks {
         self.ready.insert(slot);
     }
 
+    /// The socket of a future channel has had an event.
+    pub fn wake_channels(&mut self) {
+        self.connector.wake();
+    }
+
     /// Returns true if it must be called again before sleeping.
     pub fn poll(&mut self, context: &Context, events: &mut EventQueue) -> bool {
         let mut messages = Vec::new();
@@ -333,6 +353,7 @@ impl ClusterLinks {
             self.has_changed |= link.hello.is_some();
             self.report_end(link.target.as_ref(), end, context.now, events);
         }
+        self.connector.poll(&self.own, context);
         self.ready.iter().any(|&slot| !self.slots[slot].as_ref().is_some_and(Link::awaits_tls))
     }
 
@@ -382,6 +403,7 @@ impl ClusterLinks {
                 if link.standing == Standing::Believed
                     || self.directory.lists(shard, report.lineage)
                 {
+                    self.connector.follow(link, &report, context);
                     events.push(TransportEvent::ClusterReport { shard, report });
                 }
             }
@@ -403,6 +425,17 @@ impl ClusterLinks {
                 });
                 (link.standing, link.is_mutual) = (Standing::Refused(text), false);
                 self.has_changed = true;
+            }
+            (ClusterMessage::OpenChannel(request), None, false) if link.has_observations => {
+                let Some(mut link) = self.slots[slot].take() else { return Ok(()) };
+                let address = link.address();
+                link.deregister(context);
+                if let Err(cause) =
+                    self.connector.admit(link, &request, (&self.own, &self.directory))
+                {
+                    let text = || format!("refused a channel from {address}: {cause}");
+                    events.log_cause(Topic::ShardRefused, &cause, NoticeLevel::Warning, now, text);
+                }
             }
             _ => return Err(End::Refused("it has sent a message out of turn".to_owned())),
         }

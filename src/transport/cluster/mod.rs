@@ -9,11 +9,14 @@
 //! - `targets.rs`: which processes are dialled, and when
 //! - `link.rs`, `connection.rs`: one link, and its frames
 //! - `admission.rs`: why a process is refused
+//! - `channel/`: the connections for the host's calls
 
 mod admission;
+mod channel;
 mod connection;
 mod link;
 mod links;
 mod targets;
 
+pub use channel::{Channel, ChannelError, Channels, Incident};
 pub use links::ClusterLinks;

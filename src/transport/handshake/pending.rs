@@ -31,13 +31,19 @@ pub struct Handshakes {
     slots: Vec<Option<Entry>>,
     /// The limit on accepted connections, for each link whose peer dials this process.
     limit_per_link: usize,
+    /// The further limit in a cluster.
+    limit_for_shards: usize,
     started: u64,
     refused: u64,
 }
 
 impl Handshakes {
     pub fn new(limit_per_link: usize) -> Self {
-        Self { slots: Vec::new(), limit_per_link, started: 0, refused: 0 }
+        Self { slots: Vec::new(), limit_per_link, limit_for_shards: 0, started: 0, refused: 0 }
+    }
+
+    pub fn allow_other_shards(&mut self, handshakes: usize) {
+        self.limit_for_shards = handshakes;
     }
 
     /// The number of handshakes that either side has refused.
@@ -73,6 +79,7 @@ impl Handshakes {
     ) -> io::Result<Option<usize>> {
         // Every peer may open all its bulk connections at the same time.
         let limit = self.limit_per_link.saturating_mul(context.links.accepted_links().max(1));
+        let limit = limit.saturating_add(self.limit_for_shards);
         let is_full = self.accepted().count() >= limit;
         if is_full {
             self.evict(context);

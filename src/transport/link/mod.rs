@@ -246,8 +246,7 @@ impl Link {
         let silent_ms = now.millis_since(self.control.last_heard);
         silent_ms >= SUSPECT_MS
             && tcp::state(self.control.channel.socket()).is_some_and(|state| {
-                state.has_timed_out
-                    && silent_ms >= SUSPECT_ROUND_TRIPS * state.round_trip_us / 1_000
+                state.timeouts > 0 && silent_ms >= SUSPECT_ROUND_TRIPS * state.round_trip_us / 1_000
             })
     }
 

@@ -13,6 +13,7 @@ const SUBSCRIBE: u8 = 2;
 const REPORT: u8 = 3;
 const HEARTBEAT: u8 = 4;
 const REFUSAL: u8 = 5;
+const OPEN_CHANNEL: u8 = 6;
 
 /// The first message in both directions. It is repeated after a change of members or lineage.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,6 +55,21 @@ impl ShardIdentity {
     }
 }
 
+/// Turns a new connection into a channel for the host's calls.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChannelRequest {
+    /// The caller's shard.
+    pub from: Place,
+    /// Its lineage.
+    pub lineage: u64,
+    /// The shard whose leader it means to reach.
+    pub to_shard: u16,
+    /// The cluster epoch that it executes.
+    pub epoch: u64,
+    /// The host's own number for the channel.
+    pub tag: u32,
+}
+
 /// The side that has dialled subscribes, and the other side reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterMessage {
@@ -67,6 +83,8 @@ pub enum ClusterMessage {
     Heartbeat(Heartbeat),
     /// Why the side that has dialled is not believed. It holds until the next heartbeat. Since level 10.
     Refusal(String),
+    /// In place of the first hello. Since level 10.
+    OpenChannel(ChannelRequest),
 }
 
 impl ClusterMessage {
@@ -94,6 +112,14 @@ impl ClusterMessage {
                 out.put_u8(HEARTBEAT);
                 heartbeat.encode(&mut out);
             }
+            &Self::OpenChannel(ChannelRequest { ref from, lineage, to_shard, epoch, tag }) => {
+                out.put_u8(OPEN_CHANNEL);
+                from.encode(&mut out);
+                out.put_u64_le(lineage);
+                out.put_u16_le(to_shard);
+                out.put_u64_le(epoch);
+                out.put_u32_le(tag);
+            }
             Self::Refusal(cause) => {
                 out.put_u8(REFUSAL);
                 put_text(&mut out, cause);
@@ -118,6 +144,13 @@ impl ClusterMessage {
             SUBSCRIBE => Self::Subscribe(rest.flag()?),
             REPORT => Self::Report(Box::new(ShardReport::decode(rest)?)),
             HEARTBEAT => Self::Heartbeat(Heartbeat::decode(rest)?),
+            OPEN_CHANNEL => Self::OpenChannel(ChannelRequest {
+                from: Place::decode(rest)?,
+                lineage: rest.u64()?,
+                to_shard: rest.u16()?,
+                epoch: rest.u64()?,
+                tag: rest.u32()?,
+            }),
             REFUSAL => Self::Refusal(rest.cluster_text()?),
             _ => return Err("an unknown message between shards"),
         };

@@ -23,7 +23,7 @@ use super::reader::{Malformed, Reader};
 pub use directory::{Contact, Directory, Listing};
 pub use epoch::{ClusterEntry, ClusterEpoch, Opening, Participant, Place, Seal};
 pub use heartbeat::{Heartbeat, HEARTBEAT_MS};
-pub use message::{ClusterMessage, Hello, ShardIdentity};
+pub use message::{ChannelRequest, ClusterMessage, Hello, ShardIdentity};
 pub use report::{BackupStage, Incarnations, ShardMember, ShardReport};
 pub use status::{ClusterState, ClusterStatus, RunningEpoch};
 

@@ -57,6 +57,8 @@ pub struct Incarnations {
     pub partners: Vec<u32>,
     /// The sender's lineage was forced after the epoch had been opened.
     pub is_forced: bool,
+    /// The sender's host accepts channels.
+    pub accepts_channels: bool,
 }
 
 /// The opening, the seal and the watermark are committed, so a report may be lost, repeated or stale.
@@ -96,6 +98,11 @@ impl ShardReport {
         self.incarnations.as_ref().map_or(0, |it| it.own)
     }
 
+    /// See [`Incarnations::accepts_channels`].
+    pub fn accepts_channels(&self) -> bool {
+        self.incarnations.as_ref().is_some_and(|it| it.accepts_channels)
+    }
+
     /// The report as a process below level 10 can read it.
     pub fn for_earlier_release(&self) -> Self {
         Self { incarnations: None, ..self.clone() }
@@ -123,11 +130,14 @@ impl ShardReport {
             put_text(out, region);
         }
         out.put_u8(self.backup as u8);
-        if let Some(Incarnations { own, partners, is_forced }) = &self.incarnations {
+        if let Some(Incarnations { own, partners, is_forced, accepts_channels }) =
+            &self.incarnations
+        {
             out.put_u32_le(*own);
             out.put_u32_le(partners.len() as u32);
             partners.iter().for_each(|&it| out.put_u32_le(it));
             out.put_u8((*is_forced).into());
+            out.put_u8((*accepts_channels).into());
         }
     }
 
@@ -156,6 +166,7 @@ impl ShardReport {
                     own: rest.u32()?,
                     partners: rest.cluster_shards(Reader::u32)?,
                     is_forced: rest.flag()?,
+                    accepts_channels: rest.flag()?,
                 }),
             },
         })

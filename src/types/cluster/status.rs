@@ -12,6 +12,15 @@ pub struct RunningEpoch {
     pub number: u64,
     /// By shard, including this one. It is empty in epoch 0, which has no calls between shards.
     pub leaders: Vec<ShardMember>,
+    /// By shard.
+    pub(crate) has_channels: Vec<bool>,
+}
+
+impl RunningEpoch {
+    /// Whether the leader of `shard` accepts channels from this host. Both processes need level 10.
+    pub fn accepts_channels(&self, shard: u32) -> bool {
+        self.has_channels.get(shard as usize) == Some(&true)
+    }
 }
 
 /// What the cluster is doing, as far as one replica knows.
@@ -50,4 +59,6 @@ pub struct ClusterStatus {
     pub waits_for: Option<u16>,
     /// Why the cluster does not serve, and what the operator can do.
     pub problem: Option<String>,
+    /// Present while the host's calls to other shards keep failing.
+    pub failing_calls: Option<String>,
 }

@@ -38,6 +38,13 @@ fn a_message_survives_its_bytes_and_no_other_length_does() {
     for message in [
         hello,
         ClusterMessage::Subscribe(true),
+        ClusterMessage::OpenChannel(ChannelRequest {
+            from: place(),
+            lineage: 1,
+            to_shard: 2,
+            epoch: 3,
+            tag: 4,
+        }),
         ClusterMessage::Refusal("why".into()),
         ClusterMessage::Report(report.into()),
     ] {

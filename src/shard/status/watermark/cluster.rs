@@ -14,6 +14,7 @@ pub fn compose(status: &ClusterStatus, refusals: &[String]) -> ClusterReport {
         watermark: status.watermark,
         waits_for: status.waits_for,
         problem: status.problem.clone(),
+        failing_calls: status.failing_calls.clone(),
         refusals: refusals.to_vec(),
     }
 }
@@ -38,4 +39,6 @@ pub fn write(metrics: &mut Metrics, it: &ClusterReport) {
     let help =
         "On the leader: the number of the shard that keeps the cluster from serving, if any.";
     metrics.one("cluster_waits_for_shard", help, it.waits_for.map(u64::from));
+    let help = "1 while the host's calls to other shards keep failing.";
+    metrics.one("cluster_calls_failing", help, Some(u64::from(it.failing_calls.is_some())));
 }

@@ -1,0 +1,311 @@
+//! One channel, which the host's threads read and write.
+
+use std::fmt;
+use std::io::{self, ErrorKind, IoSlice};
+use std::net::Shutdown;
+use std::os::fd::OwnedFd;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::{Buf as _, BytesMut};
+use mio::net::TcpStream;
+use parking_lot::Mutex;
+use rustix::event::{poll, PollFd, PollFlags, Timespec};
+use rustix::io::Errno;
+
+use super::registry::Channels;
+use crate::sys::tcp;
+use crate::tls::{PeerCertificate, Session};
+use crate::transport::cluster::connection::{header, split_frame, HEADER_BYTES};
+
+const READ_BYTES: usize = 16 << 10;
+/// A waiting thread checks at this interval whether its bytes arrive.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// A channel fails after this many retransmission timeouts in a row, which take about 0.8 s within a
+/// region. The other kernel acknowledges even for a slow host, so only the path can cause them.
+const TIMEOUTS_MAX: u8 = 2;
+
+/// Why a channel was not opened, or a message was not sent or received.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ChannelError {
+    /// An argument is wrong, or the other leader accepts no channels.
+    Invalid(String),
+    /// This host does not execute the epoch any more.
+    EpochEnded,
+    /// The timeout has passed.
+    TimedOut,
+    /// One side has closed the channel, or the replica has shut down.
+    Closed,
+    /// The connection has failed or was refused.
+    Failed(String),
+}
+
+impl fmt::Display for ChannelError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Invalid(text) | Self::Failed(text) => text,
+            Self::EpochEnded => "the cluster epoch has ended",
+            Self::TimedOut => "the other shard has not answered in time",
+            Self::Closed => "the channel is closed",
+        })
+    }
+}
+
+impl std::error::Error for ChannelError {}
+
+/// What both ends know about a channel.
+#[derive(Clone, Copy, Debug)]
+pub struct Label {
+    /// The shard at the other end.
+    pub shard: u16,
+    pub epoch: u64,
+    pub tag: u32,
+}
+
+/// The part of a channel that other threads may use while one waits on it.
+pub struct Socket {
+    stream: TcpStream,
+    is_closed: AtomicBool,
+    pub label: Label,
+    pub certificate: Option<PeerCertificate>,
+}
+
+impl Socket {
+    /// Returns whether it was open.
+    pub fn close(&self) -> bool {
+        let was_open = !self.is_closed.swap(true, Ordering::AcqRel);
+        // This fails only if the connection has ended already.
+        let _ = self.stream.shutdown(Shutdown::Both);
+        was_open
+    }
+}
+
+struct Buffers {
+    session: Option<Box<Session>>,
+    received: BytesMut,
+    /// The last read has left nothing behind, so the next one can wait first.
+    is_drained: bool,
+    /// The other side has not said yet whether it accepts the channel.
+    awaits_admission: bool,
+}
+
+/// How long a thread waits.
+#[derive(Clone, Copy)]
+enum Limit {
+    /// While the epoch runs, and until the deadline if there is one.
+    Epoch(Option<Instant>),
+    UntilClosed,
+}
+
+/// A connection for the host's calls, between the leaders of two shards in one cluster epoch.
+///
+/// Messages arrive whole and in order. One thread at a time sends or receives, and any thread may
+/// close it. The library closes it once every shard has left its epoch.
+pub struct Channel {
+    socket: Arc<Socket>,
+    buffers: Mutex<Buffers>,
+    channels: Arc<Channels>,
+    /// Readable once the epoch has ended.
+    end_signal: Arc<OwnedFd>,
+    /// `None` if it was accepted.
+    opened_at: Option<Instant>,
+}
+
+impl fmt::Debug for Channel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.socket.label.fmt(f)
+    }
+}
+
+impl Drop for Channel {
+    /// A forked child may have a copy of the socket.
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl Channel {
+    /// The longest message.
+    pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
+
+    /// `received` has arrived after the request. It is `None` for the side that has sent the request.
+    pub(super) fn new(
+        (stream, session): (TcpStream, Option<Box<Session>>),
+        received: Option<&[u8]>,
+        label: Label,
+        channels: &Arc<Channels>,
+    ) -> io::Result<Self> {
+        let certificate = session.as_ref().and_then(|it| it.peer_certificate());
+        let socket = Arc::new(Socket { stream, is_closed: false.into(), label, certificate });
+        let (awaits_admission, received) =
+            (received.is_none(), received.unwrap_or_default().into());
+        Ok(Self {
+            end_signal: channels.register(&socket)?,
+            socket,
+            buffers: Mutex::new(Buffers { session, received, is_drained: false, awaits_admission }),
+            channels: channels.clone(),
+            opened_at: awaits_admission.then(Instant::now),
+        })
+    }
+
+    /// The shard at the other end.
+    pub fn shard(&self) -> u32 {
+        self.socket.label.shard.into()
+    }
+
+    /// The cluster epoch that it belongs to.
+    pub fn epoch(&self) -> u64 {
+        self.socket.label.epoch
+    }
+
+    /// The number that the caller has given it.
+    pub fn tag(&self) -> u32 {
+        self.socket.label.tag
+    }
+
+    /// Ends the channel for both sides, and wakes the thread that waits on it.
+    pub fn close(&self) {
+        self.socket.close();
+    }
+
+    /// Sends a message. It waits only if the connection is full, and only while the epoch runs, so a
+    /// short refusal can still be sent after that.
+    ///
+    /// # Errors
+    /// The other side does not get the message. Unless that is too long, the channel is then closed.
+    pub fn send(&self, message: &[u8], timeout: Duration) -> Result<(), ChannelError> {
+        if message.len() > Self::MESSAGE_BYTES_MAX {
+            let (length, limit) = (message.len(), Self::MESSAGE_BYTES_MAX);
+            let text = format!("the message has {length} bytes, and the limit is {limit}");
+            return Err(ChannelError::Invalid(text));
+        }
+        let limit = Limit::Epoch(Instant::now().checked_add(timeout));
+        self.write(&mut [IoSlice::new(&header(message)), IoSlice::new(message)], limit)
+            .inspect_err(|_| self.close())
+    }
+
+    /// Waits for a message while the epoch runs. Use it for a reply, and while locks are held.
+    ///
+    /// # Errors
+    /// After [`ChannelError::EpochEnded`] and [`ChannelError::TimedOut`], the channel is still open.
+    pub fn receive(&self, timeout: Duration) -> Result<Vec<u8>, ChannelError> {
+        self.read_message(Limit::Epoch(Instant::now().checked_add(timeout)))
+    }
+
+    /// Waits for a message until the channel is closed. The caller may start its epoch earlier and end
+    /// it later than this host, and needs a refusal meanwhile.
+    ///
+    /// # Errors
+    /// The channel is closed or has failed.
+    pub fn next_call(&self) -> Result<Vec<u8>, ChannelError> {
+        self.read_message(Limit::UntilClosed)
+    }
+
+    fn write(&self, mut slices: &mut [IoSlice<'_>], limit: Limit) -> Result<(), ChannelError> {
+        let (session, stream) = (&mut self.buffers.lock().session, &self.socket.stream);
+        while !slices.is_empty() || session.as_ref().is_some_and(|it| it.has_unsent()) {
+            let written = match session {
+                Some(session) if slices.is_empty() => session.flush(stream).map(|()| 0),
+                Some(session) => session.send(stream, slices),
+                None => tcp::send(stream, slices),
+            };
+            match written {
+                Ok(count) => IoSlice::advance_slices(&mut slices, count),
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    self.wait(PollFlags::OUT, limit)?
+                }
+                Err(error) => return Err(self.fail(error)),
+            }
+        }
+        Ok(())
+    }
+
+    fn read_message(&self, limit: Limit) -> Result<Vec<u8>, ChannelError> {
+        let buffers = &mut *self.buffers.lock();
+        while !self.socket.is_closed.load(Ordering::Acquire) {
+            let frame = split_frame(&buffers.received, Self::MESSAGE_BYTES_MAX)
+                .map_err(|what| self.fail(format!("it has sent {what}")))?;
+            let Some(message) = frame.map(|(body, _)| body.to_vec()) else {
+                self.read(buffers, limit)?;
+                continue;
+            };
+            buffers.received.advance(HEADER_BYTES + message.len());
+            if !std::mem::take(&mut buffers.awaits_admission) {
+                return Ok(message);
+            }
+            if !message.is_empty() {
+                let cause = String::from_utf8_lossy(&message).replace(char::is_control, " ");
+                return Err(self.fail(format!("the channel was refused: {cause:.500}")));
+            }
+        }
+        Err(ChannelError::Closed)
+    }
+
+    fn read(&self, buffers: &mut Buffers, limit: Limit) -> Result<(), ChannelError> {
+        let Buffers { session, received, is_drained, .. } = buffers;
+        if *is_drained {
+            self.wait(PollFlags::IN, limit)?;
+        }
+        received.reserve(READ_BYTES);
+        let space = received.capacity() - received.len();
+        let read = match session {
+            Some(session) => session.receive(&self.socket.stream, received, &mut []),
+            None => tcp::receive(&self.socket.stream, received, &mut []),
+        };
+        *is_drained = match read {
+            Ok(0) => return Err(ChannelError::Closed),
+            Ok(count) => count < space,
+            Err(error) if error.kind() == ErrorKind::Interrupted => false,
+            Err(error) if error.kind() == ErrorKind::WouldBlock => true,
+            Err(error) => return Err(self.fail(error)),
+        };
+        Ok(())
+    }
+
+    /// Returns once the socket is ready.
+    fn wait(&self, event: PollFlags, limit: Limit) -> Result<(), ChannelError> {
+        let stream = &self.socket.stream;
+        let mut watched =
+            [PollFd::new(stream, event), PollFd::new(&self.end_signal, PollFlags::IN)];
+        loop {
+            let (count, timeout) = match limit {
+                Limit::UntilClosed => (1, None),
+                Limit::Epoch(_) if !self.channels.is_running(self.epoch()) => {
+                    return Err(ChannelError::EpochEnded);
+                }
+                Limit::Epoch(deadline) => {
+                    let left = deadline.map(|it| it.saturating_duration_since(Instant::now()));
+                    (2, Some(left.unwrap_or(Duration::MAX).min(CHECK_INTERVAL)))
+                }
+            };
+            let timespec = timeout.and_then(|it| Timespec::try_from(it).ok());
+            match poll(&mut watched[..count], timespec.as_ref()) {
+                Ok(_) if !watched[0].revents().is_empty() => return Ok(()),
+                Ok(1..) => return Err(ChannelError::EpochEnded),
+                Ok(_) | Err(Errno::INTR) => {}
+                Err(error) => return Err(self.fail(error)),
+            }
+            if timeout.is_some() && tcp::state(stream).is_some_and(|it| it.timeouts >= TIMEOUTS_MAX)
+            {
+                return Err(self.fail("the network drops its packets"));
+            }
+            if timeout == Some(Duration::ZERO) {
+                return Err(ChannelError::TimedOut);
+            }
+        }
+    }
+
+    fn fail(&self, cause: impl fmt::Display) -> ChannelError {
+        if !self.socket.close() {
+            return ChannelError::Closed;
+        }
+        let cause = cause.to_string();
+        if let Some(began) = self.opened_at.filter(|_| self.channels.is_running(self.epoch())) {
+            self.channels.note_failure(self.socket.label.shard, began, &cause);
+        }
+        ChannelError::Failed(cause)
+    }
+}
