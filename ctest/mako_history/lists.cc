@@ -7,7 +7,6 @@
 // CLOCK_MONOTONIC. The process shuts down at the end of its input.
 //
 //   input    output
-//            "port SHARD PORT" at the start, with this process's port in Mako's file in each shard
 //            "durable NS" regularly, for a transaction across shards that was invoked at NS
 //   ballast  nothing. The leader writes large rows outside the history, to fill the Raft log
 //   stop     "stopped" from each worker, once all its outcomes are final
@@ -231,9 +230,6 @@ void run(const std::vector<std::string>& arguments) {
   for (uint32_t shard = 0; shard < Database::shards(); ++shard) {
     shards.push_back(
         {shard, database->open_table("lists", shard), database->open_table("counters", shard)});
-    const auto address =
-        settings.getConfig()->shard(static_cast<int>(shard), mako::convertCluster(arguments[0]));
-    std::printf("port %u %s\n", shard, address.port.c_str());
   }
   const KeySpace keys(std::move(shards), std::stoull(arguments[6]));
   database->start();

@@ -23,7 +23,7 @@ mako_raft_stand_in_program(mako_worker worker.cc)
 mako_raft_driver_programs(mako_dbtest mako_dbtest_narrow mako_bank mako_bank_3ac14c7c mako_worker)
 mako_raft_driver_cases(cases surface/stand_in)
 foreach(case IN LISTS cases)
-  mako_raft_driver_test(surface.${case} TIMEOUT 120)
+  mako_raft_driver_test(surface.${case} TIMEOUT 120 SKIP_RETURN_CODE 77)
 endforeach()
 
 mako_raft_stand_in_program(mako_releases releases.cc)

@@ -4,9 +4,9 @@
 
 #include <mako_raft/cluster.h>
 
-#include <atomic>
 #include <condition_variable>
-#include <cstdlib>
+#include <future>
+#include <list>
 #include <set>
 #include <thread>
 
@@ -15,15 +15,11 @@
 
 class Helper {
  public:
-  // The driver names the replica's own address. Other shards may call before its first start.
+  // Other shards may call before its first start.
   Helper(Ledger* ledger, const mako_raft::Cluster* cluster) : ledger_(ledger), cluster_(*cluster) {
     if (!cluster_) return;
-    const char* const variable = std::getenv("REPLICA_ADDRESS");
-    require(variable != nullptr, "REPLICA_ADDRESS is not set");
-    const std::string address = variable;
-    const size_t colon = address.find(':');
-    socket_.listen(call_address(address.substr(0, colon), std::stoi(address.substr(colon + 1))));
-    thread_ = std::thread([this] { serve(); });
+    cluster_.set_accepts_channels(true);
+    thread_ = std::thread([this] { accept(); });
   }
 
   void start() {
@@ -42,25 +38,40 @@ class Helper {
     for (const uint32_t account : std::exchange(locked_, {})) ledger_->unlock(account);
   }
 
+  // Call it after the library's shutdown, which closes all channels.
   void join() {
-    is_ending_ = true;
     if (thread_.joinable()) thread_.join();
   }
 
  private:
-  void serve() {
-    Message message{};
-    sockaddr_in caller{};
-    while (!is_ending_) {
-      if (!socket_.receive(100, &message, &caller)) continue;
-      message.kind = execute(&message) ? Message::kDone : Message::kRefused;
-      socket_.send(message, caller);
+  void accept() {
+    std::list<std::future<void>> servers;
+    while (mako_raft::Channel channel = cluster_.accept_channel()) {
+      servers.remove_if([](const std::future<void>& server) {
+        return server.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+      });
+      servers.push_back(std::async(std::launch::async, &Helper::serve, this, std::move(channel)));
     }
   }
 
-  bool execute(Message* call) {
+  void serve(const mako_raft::Channel& channel) {
+    bool holds_lock = false;
+    try {
+      for (;;) {
+        Message message = Message::decode(channel.next_call());
+        const bool is_done = execute(channel, &message);
+        holds_lock = is_done && message.kind == Message::kLock;
+        message.kind = is_done ? Message::kDone : Message::kRefused;
+        message.send(channel);
+      }
+    } catch (const mako_raft::ChannelError&) {
+      if (holds_lock) cluster_.call_failed(channel.epoch());
+    }
+  }
+
+  bool execute(const mako_raft::Channel& channel, Message* call) {
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (call->epoch != epoch_ || !cluster_.is_running(epoch_)) return false;
+    if (channel.epoch() != epoch_ || !cluster_.is_running(epoch_)) return false;
     if (call->kind == Message::kLock) {
       return takes_locks_ && ledger_->try_lock(call->account, &call->timestamp) &&
              locked_.insert(call->account).second;
@@ -69,8 +80,7 @@ class Helper {
     // The lock holds the promises back until the log is submitted.
     const std::string log =
         encode_log({ledger_->receive(call->account, call->amount, call->timestamp)}, 0);
-    add_log_to_nc(log.data(), static_cast<int>(log.size()),
-                  call->partition % mako_raft_partitions());
+    add_log_to_nc(log.data(), static_cast<int>(log.size()), channel.tag() % mako_raft_partitions());
     ledger_->unlock(call->account);
     unlocked_.notify_all();
     return true;
@@ -78,13 +88,11 @@ class Helper {
 
   Ledger* const ledger_;
   const mako_raft::Cluster& cluster_;
-  Socket socket_;
   std::mutex mutex_;
   std::condition_variable unlocked_;
   uint64_t epoch_ = 0;
   bool takes_locks_ = false;
   std::set<uint32_t> locked_;
-  std::atomic<bool> is_ending_{false};
   std::thread thread_;
 };
 

@@ -4,7 +4,7 @@
 
 #include <mako_raft/cluster.h>
 
-#include <chrono>
+#include <vector>
 
 #include "calls.h"
 #include "partition.h"
@@ -20,7 +20,7 @@ class Teller {
     const uint64_t epoch = cluster_.epoch();
     if (!cluster_.is_running(epoch) || !ledger_.try_lock(from)) return;
     if (shard != cluster_.shard() && epoch > 0) {
-      pay_other_shard(from, cluster_.leader(shard), {Message::kLock, epoch, 0, id_, to, amount, 0});
+      pay_other_shard(from, shard, epoch, {Message::kLock, to, amount, 0});
     } else if (ledger_.try_lock(to)) {
       partition_.execute(from, to, amount);
       ledger_.unlock(to);
@@ -29,41 +29,30 @@ class Teller {
   }
 
  private:
-  enum class Reply { kDone, kRefused, kNone };
-
-  void pay_other_shard(uint32_t from, const mako_raft::ShardLeader& leader, Message message) {
-    const sockaddr_in address = call_address(leader.host, leader.port);
-    Reply reply = call(address, &message);
-    if (reply == Reply::kRefused) return;
-    if (reply == Reply::kDone) {
+  void pay_other_shard(uint32_t from, uint32_t shard, uint64_t epoch, Message message) {
+    mako_raft::Channel& channel = channels_[shard];
+    bool may_hold_lock = false;
+    try {
+      if (channel.epoch() != epoch) channel = cluster_.open_channel(shard, epoch, id_);
+      message.send(channel);
+      may_hold_lock = true;
+      message = Message::decode(channel.receive(kCallTimeout));
+      if (message.kind == Message::kRefused) return;
       message.kind = Message::kInstall;
       message.timestamp = partition_.pay(from, message.amount, message.timestamp);
-      reply = call(address, &message);
+      message.send(channel);
+      if (Message::decode(channel.receive(kCallTimeout)).kind == Message::kDone) return;
+    } catch (const mako_raft::ChannelError&) {
+      channel = mako_raft::Channel();
     }
-    if (reply != Reply::kDone) cluster_.call_failed(message.epoch);
-  }
-
-  // Does not wait for a dead or frozen shard once the epoch has ended.
-  Reply call(const sockaddr_in& address, Message* message) {
-    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(10);
-    message->number = ++calls_;
-    socket_.send(*message, address);
-    while (cluster_.is_running(message->epoch) && std::chrono::steady_clock::now() < deadline) {
-      Message reply{};
-      sockaddr_in from{};
-      if (!socket_.receive(1, &reply, &from) || reply.number != calls_) continue;
-      *message = reply;
-      return reply.kind == Message::kDone ? Reply::kDone : Reply::kRefused;
-    }
-    return Reply::kNone;
+    if (may_hold_lock) cluster_.call_failed(epoch);
   }
 
   const uint32_t id_;
   Partition& partition_;
   Ledger& ledger_;
   const mako_raft::Cluster& cluster_;
-  Socket socket_;
-  uint64_t calls_ = 0;
+  std::vector<mako_raft::Channel> channels_{cluster_.shards()};
 };
 
 #endif  // BANK_TELLER_H

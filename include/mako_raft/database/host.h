@@ -143,6 +143,11 @@ class Host : public FailoverHost {
   void start_executing(uint64_t after, bool is_takeover) override {
     continue_after(std::max<uint64_t>(after, newest_stored_));
     epoch_.begin();
+    try {
+      if (server_) server_->begin_epoch();
+    } catch (const CallError& error) {
+      fail(error.what());
+    }
     schema_.forget_uncommitted();
     may_mark_ = schema_.recorded().has_value();
     if (is_takeover) {

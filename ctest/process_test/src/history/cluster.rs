@@ -22,8 +22,6 @@ pub const IN_MEMORY: usize = 1;
 
 const WORKERS: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// The distance between a port in Mako's file and that of the calls.
-const CALL_PORT_OFFSET: u16 = 50;
 /// A shard serves once it has printed this many lines, of which each stands for 16 transactions.
 const REPORTS_OF_SERVICE: usize = 2;
 
@@ -59,24 +57,29 @@ fn now_ns() -> u64 {
     Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap().as_nanos() as u64
 }
 
-/// A shard's copy of Mako's file has this address for all processes. The shard itself listens on
-/// its own ports there, and the proxy on those of the other shard.
-fn call_address(shard: usize) -> Ipv4Addr {
-    topology::loopback(10 + shard as u8)
+/// The proxy has the addresses in the shards' files, and the processes listen on the same ports here.
+fn hidden_address() -> Ipv4Addr {
+    topology::loopback(10)
+}
+
+impl Process {
+    fn port(self) -> u16 {
+        (17_101 + 100 * self.replica + 1_000 * self.shard) as u16
+    }
 }
 
 impl Cluster {
-    /// `mako_config` is the text of Mako's file, with two shards at 127.0.0.1.
+    /// `mako_config` is the text of Mako's file, with two shards.
     pub fn start(program: &Path, mako_config: &str, variables: &[(&'static str, &str)]) -> Self {
-        assert!(mako_config.contains("127.0.0.1"), "Mako's file must use 127.0.0.1");
         let mut shards = SHARDS.map(|_| Terminals::create());
         let files = shards.each_ref().map(|it| it.path("shard.yml"));
         for (number, shard) in shards.iter_mut().enumerate() {
             shard.configure_shard(number as u16, ALL.len(), WORKERS);
             let cluster = format!("cluster: {{name: lists, shards: {files:?}}}");
             fs::write(shard.path("cluster.yml"), cluster).unwrap();
-            let config = mako_config.replace("127.0.0.1", &call_address(number).to_string());
-            fs::write(shard.path("mako.yml"), config).unwrap();
+            fs::write(shard.path("mako.yml"), mako_config).unwrap();
+            shard.set("MAKO_RAFT_LISTEN", hidden_address());
+            shard.set("MAKO_RAFT_STATUS_LISTEN", topology::loopback(1));
             shard.set_timeout(TIMEOUT);
             shard.set("MAKO_RAFT_CLUSTER", "cluster.yml");
             shard.set("MAKO_RAFT_ELECTION_MS", 1000);
@@ -101,13 +104,9 @@ impl Cluster {
         };
         for process in processes() {
             cluster.launch(process);
-        }
-        for process in processes() {
-            let prefix = format!("port {} ", process.shard);
-            let line = cluster.shards[process.shard].await_prefix(process.replica, &prefix);
-            let port = line[prefix.len()..].parse::<u16>().unwrap() + CALL_PORT_OFFSET;
-            let [own, other] = [process.shard, 1 - process.shard].map(call_address);
-            cluster.proxy.add_route((other, port).into(), (own, port).into());
+            let [public, hidden] =
+                [topology::loopback(1), hidden_address()].map(|it| (it, process.port()).into());
+            cluster.proxy.add_route(public, hidden);
         }
         cluster
     }
@@ -152,8 +151,8 @@ impl Cluster {
     }
 
     /// `None` if it does not answer.
-    pub fn report(&self, Process { shard, replica }: Process) -> Option<Report> {
-        let port = (17_101 + 100 * replica + 1_000 * shard) as u16 + status_port::OFFSET;
+    pub fn report(&self, process: Process) -> Option<Report> {
+        let port = process.port() + status_port::OFFSET;
         status_port::report(TcpStream::connect((topology::loopback(1), port)), TIMEOUT)
     }
 

@@ -1,20 +1,30 @@
-//! Carries the calls between the shards. Unlike the campaign's proxy it knows where a message ends,
-//! so it can lose the last step of a commit. `database/shards/messages.h` has the format.
+//! Carries all connections to the replicas, and can disturb those that are channels. Unlike the
+//! campaign's proxy it knows where a call ends, so it can lose the last step of a commit.
+//! `database/shards/messages.h` has the format.
 
-use std::io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::Duration;
 
-const LENGTH_BYTES: usize = 4;
-/// Its length, its kind, the clock, and a counter. No other call has this size.
-const INSTALL_BYTES: usize = LENGTH_BYTES + 1 + 8 + 8;
+use mako_raft::transport::handshake::{Greeting, GREETING_BYTES, OTHER_SHARD};
+use mako_raft::types::cluster::ClusterMessage;
+
+use crate::harness::wait;
+
+/// A child that is being started may still have a copy of the last listener.
+const BIND_TIMEOUT: Duration = Duration::from_secs(10);
+/// A length and a checksum.
+const HEADER_BYTES: usize = 8;
+const PROBE_INTERVAL: Duration = Duration::from_millis(20);
+/// Its header, its kind, the clock, and a counter. No other call has this size.
+const INSTALL_BYTES: usize = HEADER_BYTES + 1 + 8 + 8;
 /// A worker that makes no call for this long has had the chance to promise, since
 /// `DatabaseOptions::flush_interval` is 5 ms.
 const SILENCE: Duration = Duration::from_millis(15);
 
-/// One connection from a worker to its helper.
+/// One connection. If it is a channel, it leads from a worker to its helper.
 pub struct Link {
     worker: TcpStream,
     helper: TcpStream,
@@ -65,14 +75,21 @@ struct State {
 pub struct Proxy(Arc<Mutex<State>>);
 
 impl Proxy {
+    /// It listens only while `target` does, because the replicas detect a crash by a refused connection.
     pub fn add_route(&self, address: SocketAddr, target: SocketAddr) {
-        let listener = TcpListener::bind(address)
-            .unwrap_or_else(|error| panic!("the proxy cannot listen on {address}: {error}"));
         let proxy = self.clone();
-        thread::spawn(move || {
+        thread::spawn(move || loop {
+            while TcpStream::connect(target).is_err() {
+                thread::sleep(PROBE_INTERVAL);
+            }
+            let listener = wait::for_value("the proxy's port", BIND_TIMEOUT, || {
+                TcpListener::bind(address).ok()
+            });
             for worker in listener.incoming().flatten() {
-                let proxy = proxy.clone();
-                thread::spawn(move || proxy.serve(worker, target));
+                let (Ok(helper), proxy) = (TcpStream::connect(target), proxy.clone()) else {
+                    break;
+                };
+                thread::spawn(move || proxy.serve(worker, helper));
             }
         });
     }
@@ -103,15 +120,13 @@ impl Proxy {
     }
 
     /// An error only ends the connection.
-    fn serve(&self, worker: TcpStream, target: SocketAddr) -> io::Result<()> {
-        let helper = TcpStream::connect(target)?;
+    fn serve(&self, worker: TcpStream, helper: TcpStream) -> io::Result<()> {
         worker.set_nodelay(true)?;
         helper.set_nodelay(true)?;
         let link = Arc::new(Link { worker, helper, is_caught: Mutex::new(false) });
-        self.0.lock().unwrap().links.push(Arc::downgrade(&link));
         thread::scope(|scope| {
             scope.spawn(|| {
-                let _ = forward_replies(&link);
+                let _ = forward(&link.helper, &link.worker);
                 link.pass_on_the_end();
             });
             let _ = self.forward_calls(&link);
@@ -122,15 +137,12 @@ impl Proxy {
 
     fn forward_calls(&self, link: &Arc<Link>) -> io::Result<()> {
         let mut calls = BufReader::new(&link.worker);
-        let mut message = Vec::new();
+        if !is_channel(&mut calls, &link.helper)? {
+            return forward(calls, &link.helper);
+        }
+        self.0.lock().unwrap().links.push(Arc::downgrade(link));
         loop {
-            let mut length = [0; LENGTH_BYTES];
-            calls.read_exact(&mut length)?;
-            message.clear();
-            message.extend(length);
-            message.resize(LENGTH_BYTES + u32::from_ne_bytes(length) as usize, 0);
-            calls.read_exact(&mut message[LENGTH_BYTES..])?;
-
+            let message = read_frame(&mut calls)?;
             let state = self.0.lock().unwrap();
             let (delay, is_trap_set) = (state.delay, matches!(state.trap, Trap::Set));
             drop(state);
@@ -155,12 +167,33 @@ impl Proxy {
     }
 }
 
-fn forward_replies(link: &Link) -> io::Result<()> {
+fn read_frame(calls: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut frame = vec![0; HEADER_BYTES];
+    calls.read_exact(&mut frame)?;
+    frame.resize(HEADER_BYTES + u32::from_le_bytes(*frame.first_chunk().unwrap()) as usize, 0);
+    calls.read_exact(&mut frame[HEADER_BYTES..]).map(|()| frame)
+}
+
+/// Forwards as much as it takes to tell.
+fn is_channel(from: &mut impl Read, mut to: &TcpStream) -> io::Result<bool> {
+    let mut greeting = [0; GREETING_BYTES];
+    from.read_exact(&mut greeting)?;
+    to.write_all(&greeting)?;
+    if !Greeting::decode(&greeting).is_ok_and(|it| it.sender == OTHER_SHARD) {
+        return Ok(false);
+    }
+    let mut frame = read_frame(from)?;
+    to.write_all(&frame)?;
+    let message = ClusterMessage::decode(frame.split_off(HEADER_BYTES).into());
+    Ok(matches!(message, Ok(ClusterMessage::OpenChannel(_))))
+}
+
+fn forward(mut from: impl Read, mut to: &TcpStream) -> io::Result<()> {
     let mut buffer = [0; 16 << 10];
     loop {
-        match (&link.helper).read(&mut buffer)? {
+        match from.read(&mut buffer)? {
             0 => return Ok(()),
-            count => (&link.worker).write_all(&buffer[..count])?,
+            count => to.write_all(&buffer[..count])?,
         }
     }
 }

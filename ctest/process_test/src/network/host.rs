@@ -54,12 +54,22 @@ impl Host {
 
     /// Its established connections with other hosts.
     pub fn connections(&self) -> Vec<Connection> {
+        let all = Connection::list(self.command("ss")).into_iter();
+        all.filter(|it| it.local.ip() != it.remote.ip()).collect()
+    }
+}
+
+impl Connection {
+    /// The established connections in the namespace in which the command `ss` runs.
+    pub fn list(mut ss: Command) -> Vec<Self> {
         let parse = |line: &str| {
             // The first two columns are the lengths of the queues.
             let mut ends = line.split_whitespace().skip(2).map(|end| end.parse().expect(line));
             Connection { local: ends.next().expect(line), remote: ends.next().expect(line) }
         };
-        let lines = self.run("ss", "--no-header --tcp --ipv4 --numeric state established");
-        lines.lines().map(parse).filter(|it| it.local.ip() != it.remote.ip()).collect()
+        let lines =
+            run_tool(ss.args("--no-header --tcp --ipv4 --numeric state established".split(' ')))
+                .unwrap();
+        lines.lines().map(parse).collect()
     }
 }

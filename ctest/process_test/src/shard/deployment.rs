@@ -109,7 +109,7 @@ impl Deployment {
         if storage == Storage::Disk {
             command.arg("-r").arg(self[i].data_dir());
         }
-        self.plan.configure(command.env("REPLICA_ADDRESS", self[i].address()));
+        self.plan.configure(&mut command);
         let knobs = format!("{} rate={} {knobs}", self.plan.host_knobs(), self.rate);
         self[i].start(command, &knobs);
     }

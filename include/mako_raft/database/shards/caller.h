@@ -18,6 +18,7 @@
 #include "../schema.h"
 #include "connection.h"
 #include "epoch.h"
+#include "legacy_port.h"
 #include "messages.h"
 
 namespace mako_raft::detail {
@@ -97,7 +98,10 @@ class Caller {
   struct Peer {
     std::unique_ptr<Connection> connection;
     uint64_t epoch = 0;
+    bool is_greeted = false;
     bool can_scan = false;
+    // Its helper has been asked to lock rows for the present transaction.
+    bool may_hold_locks = false;
     std::map<std::pair<int, std::string>, std::pair<WriteKind, std::string>> writes;
     // While connections fail in `epoch`: when to log that.
     Clock::time_point warn_at;
@@ -116,6 +120,7 @@ class Caller {
   Peer& involve(uint32_t shard) {
     if (std::find(involved_.begin(), involved_.end(), shard) == involved_.end()) {
       involved_.push_back(shard);
+      peers_.at(shard).may_hold_locks = false;
     }
     return peers_.at(shard);
   }
@@ -147,18 +152,18 @@ class Caller {
     return is_done;
   }
 
-  Patience patience() const { return {epoch_.cluster(), epoch_.number()}; }
-
   bool is_connected(const Peer& peer) const {
-    return peer.connection != nullptr && peer.epoch == epoch_.number();
+    return peer.connection != nullptr && peer.is_greeted && peer.epoch == epoch_.number();
   }
 
-  // After a failed call the epoch does not run, so nothing more is sent in it.
+  // Nothing more is sent in an epoch that a failed call has ended.
   bool send(uint32_t shard, const Message& message) {
     Peer& peer = peers_[shard];
     if (!epoch_.is_running() || !is_connected(peer)) return false;
     try {
-      peer.connection->send(message, patience());
+      peer.connection->send(message);
+      const bool is_lock = message.kind == Kind::kLock || message.kind == Kind::kLockAndValidate;
+      peer.may_hold_locks |= is_lock && !peer.writes.empty();
       return true;
     } catch (const std::runtime_error& error) {
       fail(shard, error);
@@ -168,18 +173,19 @@ class Caller {
 
   Message receive(uint32_t shard) {
     try {
-      return peers_[shard].connection->receive(patience());
+      return peers_[shard].connection->receive(Wait::kForAnswer);
     } catch (const std::runtime_error& error) {
       fail(shard, error);
       return {Kind::kRefused};
     }
   }
 
+  // Before the first lock, a failure only aborts the transaction.
   void fail(uint32_t shard, const std::runtime_error& error) {
     if (epoch_.is_running()) {
       warn("a call to shard " + std::to_string(shard) + " has failed: " + error.what());
     }
-    epoch_.cluster().call_failed(epoch_.number());
+    if (peers_[shard].may_hold_locks) epoch_.cluster().call_failed(epoch_.number());
     peers_[shard].connection.reset();
   }
 
@@ -189,33 +195,52 @@ class Caller {
     Peer& peer = peers_[shard];
     if (std::exchange(peer.epoch, epoch_.number()) != epoch_.number()) {
       peer.warn_at = Clock::now() + std::chrono::seconds(1);
+      peer.connection.reset();
     }
-    const CallAddress address(shard, epoch_.cluster().leader(shard).name);
+    const Message reply = greet(shard);
+    peer.is_greeted = reply.kind == Kind::kDone;
+    peer.can_scan = !reply.fields.empty();
+    if (peer.is_greeted) return true;
+    // Only a channel stays open after a refusal.
+    if (!epoch_.cluster().accepts_channels(shard)) peer.connection.reset();
+    if (reply.kind == Kind::kTablesDiffer) throw TableMismatch(reply.fields);
+    if (Clock::now() >= peer.warn_at && epoch_.is_running()) {
+      peer.warn_at = Clock::now() + std::chrono::seconds(10);
+      warn("transactions with shard " + std::to_string(shard) + " abort, because its leader " +
+           describe_leader(shard) + " takes no calls: " + reply.fields);
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    return false;
+  }
+
+  // Returns the reply, or a refusal with the cause of a failure.
+  Message greet(uint32_t shard) {
+    Peer& peer = peers_[shard];
     const Greeting greeting = {Greeting::kProtocol, epoch_.cluster().shard(), shard, partition_,
                                peer.epoch};
+    Message hello = Message{Kind::kHello}.add_number(greeting).add_number(kCallVersion);
+    hello.fields += encode_names(schema_.opened(shard));
     try {
-      peer.connection = Connection::dial(address, patience());
-      Message hello = Message{Kind::kHello}.add_number(greeting).add_number(kCallVersion);
-      hello.fields += encode_names(schema_.opened(shard));
-      peer.connection->send(hello, patience());
-      const Message reply = peer.connection->receive_first(patience());
-      if (reply.kind == Kind::kTablesDiffer) throw TableMismatch(reply.fields);
-      if (reply.kind != Kind::kDone) throw CallError(reply.fields);
-      peer.can_scan = !reply.fields.empty();
-      return true;
-    } catch (const TableMismatch&) {
-      peer.connection.reset();
-      throw;
+      if (!peer.connection) peer.connection = dial(shard);
+      peer.connection->send(hello);
+      return peer.connection->receive_first(Wait::kForAnswer);
     } catch (const std::runtime_error& error) {
       peer.connection.reset();
-      if (Clock::now() >= peer.warn_at && epoch_.is_running()) {
-        peer.warn_at = Clock::now() + std::chrono::seconds(10);
-        warn("transactions with shard " + std::to_string(shard) + " abort, because its leader at " +
-             address.text() + " takes no calls: " + error.what());
-      }
-      std::this_thread::sleep_for(std::chrono::milliseconds(1));
-      return false;
+      return {Kind::kRefused, error.what()};
     }
+  }
+
+  std::unique_ptr<Connection> dial(uint32_t shard) const {
+    const Cluster& cluster = epoch_.cluster();
+    if (!cluster.accepts_channels(shard)) return LegacyConnection::dial(cluster, shard);
+    return std::make_unique<ChannelConnection>(
+        cluster.open_channel(shard, epoch_.number(), partition_));
+  }
+
+  std::string describe_leader(uint32_t shard) const {
+    const std::string name = epoch_.cluster().leader(shard).name;
+    return epoch_.cluster().accepts_channels(shard) ? name
+                                                    : "at " + CallAddress(shard, name).text();
   }
 
   static void warn(const std::string& text) { mako_raft_log(/*level=*/2, text.c_str()); }

@@ -30,9 +30,9 @@ class Helper {
       : database_(database), gate_(gate), epoch_(epoch), partition_(partition) {}
 
   // Returns when the connection has ended.
-  void serve(Connection& connection, uint64_t epoch) {
+  void serve(Connection& connection) {
     connection_ = &connection;
-    connection_epoch_ = epoch;
+    connection_epoch_ = connection.epoch();
     try {
       for (;;) {
         const Message request = next_request();
@@ -40,7 +40,7 @@ class Helper {
         handle(request);
       }
     } catch (const std::exception&) {
-      // It holds no lock. A worker that still wants something from it ends the epoch.
+      // It holds no lock, so the worker can abort.
       const std::lock_guard<std::mutex> guard(busy_);
       abort();
     }
@@ -60,14 +60,14 @@ class Helper {
   // An open transaction keeps Masstree from freeing rows, so it must not outlast its epoch.
   Message next_request() {
     try {
-      if (is_open_) return connection_->receive(patience().without_limit());
-    } catch (const CallError&) {
+      if (is_open_) return connection_->receive(Wait::kWhileEpochRuns);
+    } catch (const std::runtime_error&) {
       if (epoch_.cluster().is_running(connection_epoch_)) throw;
       // The connection stays open, because a failed call would spoil a planned stop.
       const std::lock_guard<std::mutex> guard(busy_);
       abort();
     }
-    return connection_->receive(Patience());
+    return connection_->receive(Wait::kUntilClosed);
   }
 
   void handle(const Message& request) {
@@ -116,11 +116,9 @@ class Helper {
     if (std::exchange(is_open_, false)) database_.abort_txn_local(transaction_);
   }
 
-  Patience patience() const { return {epoch_.cluster(), connection_epoch_}; }
-
   void reply(const Message& message) {
     owes_reply_ = false;
-    connection_->send(message, patience());
+    connection_->send(message);
   }
 
   abstract_ordered_index& read_table(ByteReader& fields) {
@@ -212,7 +210,7 @@ class Helper {
     try {
       reply({Kind::kDone});
       if (kind == Kind::kInstall && !has_writes_) return true;
-      const Message next = connection_->receive(patience());
+      const Message next = connection_->receive(Wait::kForAnswer);
       if (next.kind == Kind::kAbort) return false;
       if (next.kind != kind) throw CallError("a message is out of turn");
       owes_reply_ = kind == Kind::kValidate;

@@ -2,7 +2,7 @@
 // they cannot follow a new leader, carry 32 bits of a timestamp, and take a lost call for a
 // success.
 //
-// A message is its length, its kind, the sender's clock, and its fields. Numbers are in the
+// A message is its kind, the sender's clock, and its fields. Numbers are in the
 // machine's byte order, as in Mako's logs.
 #ifndef MAKO_RAFT_DATABASE_SHARDS_MESSAGES_H
 #define MAKO_RAFT_DATABASE_SHARDS_MESSAGES_H
@@ -92,12 +92,9 @@ struct Message {
   }
 
   std::string encode() const {
-    const auto length = static_cast<uint32_t>(sizeof kind + sizeof(uint64_t) + fields.size());
-    return Message{kind}.add_number(length).add_number(kind).add_number(latest_timestamp()).fields +
-           fields;
+    return Message{kind}.add_number(kind).add_number(latest_timestamp()).fields + fields;
   }
 
-  // Takes what follows the length.
   static Message decode(std::string_view bytes) {
     ByteReader reader(bytes);
     const auto kind = reader.number<Kind>();

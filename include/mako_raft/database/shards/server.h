@@ -3,13 +3,13 @@
 #define MAKO_RAFT_DATABASE_SHARDS_SERVER_H
 
 #include <atomic>
-#include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
 #include <mako.hh>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <thread>
@@ -20,29 +20,22 @@
 #include "../schema.h"
 #include "connection.h"
 #include "helper.h"
+#include "legacy_port.h"
 
 namespace mako_raft::detail {
 
-// A follower listens too, so that a port that is taken shows at the start and not in a failover.
 class Server {
  public:
   Server(abstract_db& database, const Gate& gate, Epoch& epoch, Schema& schema,
          std::deque<Partition>& partitions)
       : gate_(gate), epoch_(epoch), schema_(schema) {
-    const CallAddress address(epoch.cluster().shard(),
-                              BenchmarkConfig::getInstance().getPaxosProcName());
-    try {
-      listener_ = Connection::listen(address);
-    } catch (const CallError& error) {
-      throw std::runtime_error("cannot listen for other shards at " + address.text() + ": " +
-                               error.what());
-    }
     for (uint32_t index = 0; index < (epoch.cluster().shards() - 1) * partitions_; ++index) {
       const uint32_t partition = index % partitions_;
       Slot& slot = slots_.emplace_back(database, gate, epoch, static_cast<int>(partitions_ + index),
                                        partition, partitions[partition].retired_versions());
       slot.thread = std::thread([this, &slot] { run_helper(slot); });
     }
+    epoch.cluster().set_accepts_channels(true);
     acceptor_ = std::thread([this] { accept(); });
   }
 
@@ -54,12 +47,30 @@ class Server {
   // Ends the threads. `wait_until_idle` can still be called.
   void stop() {
     if (has_ended_.exchange(true)) return;
-    listener_->shut_down();
+    legacy_listener_.reset();
+    epoch_.cluster().set_accepts_channels(false);
     acceptor_.join();
     for (Slot& slot : slots_) {
-      assign(slot, nullptr, 0);
+      assign(slot, nullptr, false);
       slot.thread.join();
     }
+  }
+
+  // Call it in the start callback. It throws CallError if the port of version 0.4.0 is needed, and
+  // is taken.
+  void begin_epoch() {
+    const Cluster& cluster = epoch_.cluster();
+    bool has_channels = true;
+    for (uint32_t shard = 0; shard < cluster.shards() && epoch_.number() > 0; ++shard) {
+      has_channels &= cluster.accepts_channels(shard);
+    }
+    if (has_channels) return legacy_listener_.reset();
+    if (legacy_listener_) return;
+    legacy_listener_.emplace(cluster,
+                             [this](std::shared_ptr<Connection> connection, const Message& hello) {
+                               if (Slot* const slot = greet(*connection, hello))
+                                 assign(*slot, std::move(connection), true);
+                             });
   }
 
   // See Helper::wait_until_idle.
@@ -68,6 +79,8 @@ class Server {
   }
 
  private:
+  static constexpr const char* kFewerPartitions = "it has fewer partitions than this shard";
+
   struct Slot {
     Slot(abstract_db& database, const Gate& gate, Epoch& current, int thread_id, uint32_t partition,
          RetiredVersions& retired)
@@ -80,14 +93,14 @@ class Server {
     std::condition_variable assigned;
     // The worker's newest connection, until it has ended.
     std::shared_ptr<Connection> connection;
-    uint64_t epoch = 0;
+    bool is_greeted = false;
   };
 
-  static void assign(Slot& slot, std::shared_ptr<Connection> connection, uint64_t epoch) {
+  static void assign(Slot& slot, std::shared_ptr<Connection> connection, bool is_greeted) {
     const std::lock_guard<std::mutex> guard(slot.mutex);
     if (slot.connection) slot.connection->shut_down();
     slot.connection = std::move(connection);
-    slot.epoch = epoch;
+    slot.is_greeted = is_greeted;
     slot.assigned.notify_one();
   }
 
@@ -98,40 +111,60 @@ class Server {
       slot.assigned.wait(lock, [&] { return has_ended_ || slot.connection; });
       if (has_ended_) return;
       const std::shared_ptr<Connection> connection = slot.connection;
-      const uint64_t epoch = slot.epoch;
+      const bool is_greeted = slot.is_greeted;
       lock.unlock();
-      slot.helper.serve(*connection, epoch);
+      if (is_greeted || await_greeting(*connection)) slot.helper.serve(*connection);
       lock.lock();
       if (slot.connection == connection) slot.connection.reset();
     }
   }
 
+  Slot& slot_of(uint32_t shard, uint32_t partition) {
+    return slots_[(shard - (shard > epoch_.cluster().shard() ? 1 : 0)) * partitions_ + partition];
+  }
+
+  // The tag of a channel is its worker's partition, so this thread waits for no caller.
   void accept() {
-    while (!has_ended_) {
+    while (Channel channel = epoch_.cluster().accept_channel()) {
+      const uint32_t shard = channel.shard();
+      const uint32_t partition = channel.tag();
+      auto connection = std::make_shared<ChannelConnection>(std::move(channel));
+      if (partition < partitions_) {
+        assign(slot_of(shard, partition), std::move(connection), false);
+        continue;
+      }
       try {
-        greet(listener_->accept());
-      } catch (const std::runtime_error&) {
-        // A worker reports its own failure. If descriptors have run out, do not spin.
-        std::this_thread::sleep_for(std::chrono::milliseconds(1));
+        connection->send({Kind::kRefused, kFewerPartitions});
+      } catch (const ChannelError&) {
+        continue;  // The worker reports its own failure.
       }
     }
   }
 
-  void greet(std::shared_ptr<Connection> connection) {
-    const Patience patience(epoch_.cluster(), epoch_.number(), std::chrono::milliseconds(200));
-    const Message hello = connection->receive_first(patience);
-    if (hello.kind != Kind::kHello) return;
-    ByteReader fields(hello.fields);
-    const auto greeting = fields.number<Greeting>();
-    const Message reply = answer(greeting, fields);
-    connection->send(reply, patience);
-    if (reply.kind != Kind::kDone) return;
-    const uint32_t other = greeting.from_shard - (greeting.from_shard > greeting.to_shard ? 1 : 0);
-    assign(slots_[other * partitions_ + greeting.partition], std::move(connection), greeting.epoch);
+  // A worker whose greeting is refused repeats it on the same channel.
+  bool await_greeting(Connection& connection) {
+    try {
+      for (;;) {
+        if (greet(connection, connection.receive_first(Wait::kUntilClosed)) != nullptr) return true;
+      }
+    } catch (const std::runtime_error&) {
+      return false;
+    }
   }
 
-  Message answer(const Greeting& greeting, ByteReader rest) {
-    if (const char* const objection = objection_to(greeting)) return {Kind::kRefused, objection};
+  // Returns the worker's slot if the greeting is accepted.
+  Slot* greet(Connection& connection, const Message& hello) {
+    if (hello.kind != Kind::kHello) throw CallError("a message is out of turn");
+    ByteReader fields(hello.fields);
+    const auto greeting = fields.number<Greeting>();
+    const Message reply = answer(greeting, connection.epoch(), fields);
+    connection.send(reply);
+    return reply.kind == Kind::kDone ? &slot_of(greeting.from_shard, greeting.partition) : nullptr;
+  }
+
+  Message answer(const Greeting& greeting, uint64_t epoch, ByteReader rest) {
+    if (const char* const objection = objection_to(greeting, epoch))
+      return {Kind::kRefused, objection};
     // Version 0.4.0 does not name its tables.
     if (rest.at_end()) return {Kind::kDone};
     rest.number<uint32_t>();
@@ -145,15 +178,15 @@ class Server {
     return Message{Kind::kDone}.add_number(kCallVersion);
   }
 
-  const char* objection_to(const Greeting& greeting) const {
+  const char* objection_to(const Greeting& greeting, uint64_t epoch) const {
     const Cluster& cluster = epoch_.cluster();
     if (greeting.protocol != Greeting::kProtocol) return "it has another version of the headers";
     if (greeting.to_shard != cluster.shard() || greeting.from_shard == cluster.shard() ||
         greeting.from_shard >= cluster.shards()) {
       return "it is another shard; compare Mako's file with the cluster file";
     }
-    if (greeting.partition >= partitions_) return "it has fewer partitions than this shard";
-    if (!gate_.is_open() || !cluster.is_running(greeting.epoch)) {
+    if (greeting.partition >= partitions_) return kFewerPartitions;
+    if (!gate_.is_open() || greeting.epoch != epoch || !cluster.is_running(epoch)) {
       return "it does not execute this epoch";
     }
     return nullptr;
@@ -163,10 +196,10 @@ class Server {
   Epoch& epoch_;
   Schema& schema_;
   const uint32_t partitions_ = mako_raft_partitions();
-  std::unique_ptr<Connection> listener_;
   std::atomic<bool> has_ended_{false};
   std::deque<Slot> slots_;
   std::thread acceptor_;
+  std::optional<LegacyListener> legacy_listener_;
 };
 
 }  // namespace mako_raft::detail

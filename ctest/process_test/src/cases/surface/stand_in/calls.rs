@@ -2,15 +2,21 @@
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
+use std::process::Command;
 
 use super::create_cluster;
 use super::peers::replica::{assert_error, number, run, start};
 use super::peers::wire::{self, Wire, ABORT, DONE, GET, HELLO, LOCK_AND_VALIDATE, REFUSED};
-use crate::harness::{topology, wait};
+use crate::harness::sandbox::Sandbox;
+use crate::harness::{skip, topology, wait};
+use crate::network::{Connection, Firewall};
 use crate::terminals::Terminals;
 
 cases! {
     a_transaction_scans_a_table_of_another_shard,
+    calls_use_only_the_replication_port_even_beside_idle_connections,
+    a_read_on_a_connection_that_a_firewall_has_forgotten_only_aborts,
+    the_old_port_is_open_only_until_every_leader_has_channels,
     a_helper_serves_a_worker_of_0_4_0,
     a_worker_sends_no_scan_to_a_helper_of_0_4_0,
 }
@@ -48,8 +54,56 @@ fn a_transaction_scans_a_table_of_another_shard() {
     finish(shards, epoch);
 }
 
-fn a_helper_serves_a_worker_of_0_4_0() {
+/// Mako's file may name the machines of another cluster, or ones that have been replaced.
+fn calls_use_only_the_replication_port_even_beside_idle_connections() {
+    let (mut shards, host) = (create_cluster::<2>(1), topology::loopback(2));
+    fs::write(shards[0].path("mako.txt"), format!("2 {host}")).unwrap();
+    let other_cluster = TcpListener::bind(wire::call_address(host)).unwrap();
+    other_cluster.set_nonblocking(true).unwrap();
+    let epoch = start_both(&mut shards);
+    let replication_port = (topology::loopback(1), 18_101);
+    let _idle = [(); 25].map(|()| TcpStream::connect(replication_port).unwrap());
+    assert_eq!(shards[0].ask(0, "get 1/b key"), "value");
+    assert!(other_cluster.accept().is_err());
+    assert!(TcpStream::connect(wire::call_address(topology::loopback(1))).is_err());
+    finish(shards, epoch);
+}
+
+fn a_read_on_a_connection_that_a_firewall_has_forgotten_only_aborts() {
+    let firewall = Sandbox::enter().and_then(Firewall::install_in).unwrap_or_else(|why| skip(&why));
     let mut shards = create_cluster::<2>(1);
+    let epoch = start_both(&mut shards);
+    run(&shards[0], 0, "put 1/a key value");
+    firewall.drop_connections(&Connection::list(Command::new("ss")));
+    assert_eq!(shards[0].ask(0, "get 1/a key"), "value");
+    assert!(shards[0][0].log().contains("a call to shard 1 has failed: the network drops"));
+    finish(shards, epoch);
+}
+
+fn the_old_port_is_open_only_until_every_leader_has_channels() {
+    let mut shards = with_an_old_shard();
+    let is_open = || TcpStream::connect(wire::call_address(topology::loopback(1))).is_ok();
+    start_both(&mut shards);
+    run(&shards[0], 0, "put 1/a key old");
+    run(&shards[1], 0, "put 0/a key old");
+    assert!(is_open());
+    shards[0].shut_down(0);
+    shards[0].set("MAKO_RAFT_LEVEL_MAX", 10);
+    start(&mut shards[0], 0, "a b");
+    assert_eq!(shards[0].ask(0, "get 1/a key"), "old");
+    assert_eq!(shards[1].ask(0, "get 0/a key"), "old");
+    assert!(!is_open());
+}
+
+/// Shard 0 is held at the level of 0.4.0, so the two have no channels.
+fn with_an_old_shard() -> [Terminals; 2] {
+    let mut shards = create_cluster::<2>(1);
+    shards[0].set("MAKO_RAFT_LEVEL_MAX", 9);
+    shards
+}
+
+fn a_helper_serves_a_worker_of_0_4_0() {
+    let mut shards = with_an_old_shard();
     let epoch = start_both(&mut shards);
     run(&shards[0], 0, "put 1/a key value");
     let mut old = Wire::new(TcpStream::connect(wire::call_address(topology::loopback(1))).unwrap());
@@ -78,7 +132,7 @@ fn a_helper_serves_a_worker_of_0_4_0() {
 }
 
 fn a_worker_sends_no_scan_to_a_helper_of_0_4_0() {
-    let mut shards = create_cluster::<2>(1);
+    let mut shards = with_an_old_shard();
     // Shard 0 finds the test in the place of shard 1.
     let host = topology::loopback(2);
     fs::write(shards[0].path("mako.txt"), format!("2 {host}")).unwrap();
