@@ -18,6 +18,9 @@ use crate::types::members::ShardName;
 /// Sends the request with this path below `/backup/` to the replica, and returns its answer.
 pub type Fetch<'a> = &'a dyn Fn(&str) -> Result<Bytes, String>;
 
+/// A directory for temporary files, and a function that must allow each write of that many bytes.
+pub type SpoolSpace<'a> = (&'a Path, &'a dyn Fn(u64) -> io::Result<()>);
+
 /// A session on the replica, which keeps its snapshot open until this is dropped.
 pub struct MemorySource<'a> {
     fetch: Fetch<'a>,
@@ -35,14 +38,18 @@ impl<'a> MemorySource<'a> {
 
     /// Copies the entries from the snapshot through `required` to a temporary file in `directory`,
     /// where compaction cannot take them away from a slow reader.
-    pub fn prefetch(&mut self, required: LogIndex, directory: &Path) -> Result<(), String> {
+    pub fn prefetch(
+        &mut self,
+        required: LogIndex,
+        (directory, reserve): SpoolSpace,
+    ) -> Result<(), String> {
         let unwritable = |error| format!("cannot write to {}: {error}", directory.display());
         let created =
             || Spool::create(directory, self.holdings.snapshot_index()).map_err(unwritable);
         let mut spool = self.spool.take().map_or_else(created, Ok)?;
         while spool.last < required {
             let batch = self.fetch_batch(spool.last)?;
-            spool.append(&batch).map_err(unwritable)?;
+            reserve(batch.len() as u64).and_then(|()| spool.append(&batch)).map_err(unwritable)?;
             spool.last.0 += decode_batch(batch)?.len() as u64;
         }
         self.spool = Some(spool);
@@ -50,10 +57,10 @@ impl<'a> MemorySource<'a> {
     }
 
     /// Adds the entries through `commit`, which were committed after the session had begun.
-    pub fn extend(&mut self, commit: LogIndex, directory: &Path) -> Result<(), String> {
+    pub fn extend(&mut self, commit: LogIndex, space: SpoolSpace) -> Result<(), String> {
         self.keep_alive();
         self.holdings.commit = commit;
-        self.prefetch(commit, directory)
+        self.prefetch(commit, space)
     }
 
     fn fetch_batch(&self, after: LogIndex) -> Result<Bytes, String> {

@@ -1,6 +1,7 @@
 //! Backups, as both `Shard::backup` and the `mako-raft` command take them.
 //!
 //! - `format.rs`: the file. Read this first
+//! - `cluster_manifest.rs`: what joins the files of a cluster's shards
 //! - `copy.rs`: from a source to a backup
 //! - `rewrite.rs`: what a restored shard keeps of the entries and the log start
 //! - `directory.rs`, `memory.rs`: the two sources; `running.rs` chooses between them
@@ -15,6 +16,7 @@
 //! - A replica without a data directory serves one small piece per request, so a slow reader uses
 //!   none of its memory.
 
+mod cluster_manifest;
 mod copy;
 mod directory;
 mod error;
@@ -27,6 +29,7 @@ mod rewrite;
 mod running;
 mod temporary;
 
+pub use cluster_manifest::ClusterManifest;
 pub use copy::{copy, copy_through, Source};
 pub use directory::DirectorySource;
 pub use error::BackupError;
@@ -34,7 +37,9 @@ pub use format::{Item, Reader, Summary};
 pub use history::{is_compacted_without_snapshot, Finding, History};
 pub use membership::check_role;
 pub use output::{sync_parent, BackupFile, Output, Stream};
-pub use rewrite::{check_restored_entry, joined_place, restored_log_start, strip_entry};
+pub use rewrite::{
+    check_restored_entry, joined_place, opening_in, rename_cluster, restored_log_start, strip_entry,
+};
 pub use running::{from_replica, from_replica_through, RunningReplica};
 pub(crate) use temporary::scratch_file;
 

@@ -104,5 +104,11 @@ impl Write for BackupFile {
 
 /// Makes the name of `path` durable.
 pub fn sync_parent(path: &Path) -> io::Result<()> {
-    descriptors::open_file(std::path::absolute(path)?.parent().unwrap_or(path))?.sync_all()
+    match descriptors::open_file(std::path::absolute(path)?.parent().unwrap_or(path)) {
+        // A directory that may be written but not listed cannot be opened.
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            Ok(rustix::fs::syncfs(descriptors::open_file(path)?)?)
+        }
+        directory => directory?.sync_all(),
+    }
 }

@@ -9,11 +9,11 @@ use raft::eraftpb::{ConfState, Entry, EntryType};
 
 use super::history::control;
 use crate::ids::{Level, LogIndex, PartitionId};
-use crate::types::cluster::{ClusterEntry, Place};
+use crate::types::cluster::{ClusterEntry, Opening, Place};
 use crate::types::control::Control;
 use crate::types::lineage::Member;
 use crate::types::log_start::LogStart;
-use crate::types::payload::Payload;
+use crate::types::payload::{with_control_body, Payload};
 use crate::types::snapshot::{Epoch, Manifest};
 
 fn is_data(control: &Control) -> bool {
@@ -66,6 +66,22 @@ pub fn joined_place(entry: &Entry) -> Option<Place> {
     match control(entry).ok()?? {
         Control::Cluster(ClusterEntry::Join(place)) => Some(place),
         _ => None,
+    }
+}
+
+/// The cluster epoch that this entry opens.
+pub fn opening_in(entry: &Entry) -> Option<Opening> {
+    match control(entry).ok()?? {
+        Control::Cluster(ClusterEntry::Open(opening)) => Some(opening),
+        _ => None,
+    }
+}
+
+/// If the shard has joined a cluster with this entry, it now joins one of this name.
+pub fn rename_cluster(entry: &mut Entry, name: &str) {
+    if let Some(place) = joined_place(entry) {
+        let join = ClusterEntry::Join(Place { name: name.to_owned(), ..place });
+        entry.data = with_control_body(&entry.data, &Control::Cluster(join).encode());
     }
 }
 

@@ -11,7 +11,7 @@ use super::copy::{copy, copy_through, Source};
 use super::directory::DirectorySource;
 use super::error::BackupError;
 use super::format::Summary;
-use super::memory::{Fetch, MemorySource};
+use super::memory::{Fetch, MemorySource, SpoolSpace};
 use super::output::Output;
 use crate::config::Settings;
 use crate::ids::LogIndex;
@@ -46,12 +46,12 @@ pub fn from_replica(
 /// One shard's part of the backup of a cluster, which ends where `epoch` opens.
 ///
 /// The first call of `has_opened` allows the opening, which no snapshot may come after. It is
-/// repeated until it returns true. Meanwhile, entries in memory are set aside in `spool_directory`.
+/// repeated until it returns true. Meanwhile, entries in memory are set aside in `space`.
 pub fn from_replica_through(
     replica: &dyn RunningReplica,
     epoch: u64,
     has_opened: &dyn Fn() -> Result<bool, String>,
-    spool_directory: &Path,
+    space: SpoolSpace,
     output: impl Write,
 ) -> Result<Summary, BackupError> {
     let (before, data_dir) = (holdings(replica)?, replica.fetch("directory")?);
@@ -67,7 +67,7 @@ pub fn from_replica_through(
     let (mut source, mut is_open) = (MemorySource::open(&fetch)?, false);
     while !is_open {
         is_open = has_opened()?;
-        source.extend(holdings(replica)?.commit, spool_directory)?;
+        source.extend(holdings(replica)?.commit, space)?;
     }
     copy_through(&mut source, before.commit, Some(epoch), output)
 }
@@ -145,7 +145,8 @@ fn prefetched<'a>(
         if settings.spill_bytes == 0 {
             return Err("raft.spill_bytes is 0; back up to a file instead".to_owned());
         }
-        source.prefetch(required, &spill_directory(settings.spill_dir.as_deref())?)?;
+        source
+            .prefetch(required, (&spill_directory(settings.spill_dir.as_deref())?, &|_| Ok(())))?;
     }
     Ok(source)
 }

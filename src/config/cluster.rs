@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::error::quoted;
-use super::nearest::nearest;
+use super::nearest::{is_slip, nearest};
 use super::sections::{self, Sections};
 use super::topology::Role;
 use super::yaml::{Entry, Node, Value};
@@ -68,7 +68,8 @@ impl ClusterFile {
         let has = |entries: &[Entry], key: &str| entries.iter().any(|it| it.key == key);
         // A host may have a `cluster` section of its own among those of a shard.
         let is_shard = |entries: &[Entry]| sections::READ.iter().any(|key| has(entries, key));
-        sections::read_file(file).is_ok_and(|(_, it)| has(&it, SECTION) && !is_shard(&it))
+        sections::read_file(file)
+            .is_ok_and(|(_, it)| it.iter().any(is_meant_as_section) && !is_shard(&it))
     }
 
     /// Reads it, and the addresses in the files that it lists.
@@ -80,7 +81,14 @@ impl ClusterFile {
         let expected = "a section `cluster` with a name and a list of shards";
         let missing = |key, place| ConfigError::new(place, key, "missing", expected);
         let section = sections.iter().find(|it| it.key == SECTION);
-        let section = section.ok_or_else(|| missing(SECTION, Place::whole(file)))?;
+        let section =
+            section.ok_or_else(|| match sections.iter().find(|it| is_meant_as_section(it)) {
+                Some(it) => {
+                    let found = format!("unknown key {}", quoted(&it.key));
+                    ConfigError::new(Place::line(file, it.line), SECTION, found, expected)
+                }
+                None => missing(SECTION, Place::whole(file)),
+            })?;
         let place = Place::line(file, section.line);
         let Value::Mapping(entries) = &section.value.value else {
             return Err(ConfigError::new(place, SECTION, section.value.described(), expected));
@@ -116,6 +124,30 @@ impl ClusterFile {
         Ok(Some((cluster, place)))
     }
 
+    /// Commands find a replica by the name of its shard, so they would confuse two of one name. A start
+    /// only warns, because such a cluster works for as long as its shards share no machine.
+    ///
+    /// # Errors
+    /// The two shards.
+    pub fn check_names(&self) -> Result<(), ConfigError> {
+        let mut owners = BTreeMap::new();
+        for (number, name) in
+            self.shards.iter().enumerate().filter_map(|(at, it)| Some((at, it.name()?)))
+        {
+            if let Some(other) = owners.insert(name, number) {
+                let found = format!("shards {other} and {number} are both named {}", quoted(name));
+                let expected = "a raft.shard_name of its own for each shard";
+                return Err(ConfigError::new(
+                    Place::whole(&self.file),
+                    "cluster.shards",
+                    found,
+                    expected,
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// A listed file may be from before a change of members, so one common address is enough.
     fn place_of(&self, configuration: &Configuration) -> Result<cluster::Place, ConfigError> {
         let topology = &configuration.topology;
@@ -144,6 +176,15 @@ impl ClusterFile {
         let (name, shards) = (self.name.clone(), self.shards.len() as u16);
         Ok(cluster::Place { name, shard: shard as u16, shards })
     }
+}
+
+/// The section, a misspelling of it, or its list of shards at the top level.
+fn is_meant_as_section(entry: &Entry) -> bool {
+    let is_list = |it: &Entry| it.key == "shards" && matches!(it.value.value, Value::Sequence(_));
+    let has_keys = |inner: &[Entry]| inner.iter().any(|it| KEYS.contains(&it.key.as_str()));
+    let is_misspelled = is_slip(&entry.key.to_lowercase(), SECTION)
+        && matches!(&entry.value.value, Value::Mapping(inner) if has_keys(inner));
+    entry.key == SECTION || is_misspelled || is_list(entry)
 }
 
 fn read_shards(file: &str, list: &Node) -> Result<Vec<ListedShard>, ConfigError> {

@@ -110,6 +110,9 @@ fn cluster_of(configuration: &Configuration) -> Result<Option<(Cluster, ClusterP
     let found = ClusterFile::of(configuration).map_err(|it| Error::Invalid(it.to_string()))?;
     let Some((file, place)) = found else { return Ok(None) };
     log::info!("this is {place}");
+    if let Err(error) = file.check_names() {
+        log::warn!("{error}");
+    }
     let listing =
         |it: &ListedShard| Listing { name: it.name().map(Into::into), voters: it.voters() };
     let mut shards: Vec<_> = file.shards.iter().map(listing).collect();

@@ -35,11 +35,23 @@ impl StatusClient {
     /// the response.
     pub fn exchange(
         &self,
-        mut socket: TcpStream,
+        socket: TcpStream,
         subject: &Subject,
         request: &[u8],
         bytes_max: u64,
     ) -> io::Result<Vec<u8>> {
+        let mut response = Vec::new();
+        self.send(socket, subject, request)?.take(bytes_max).read_to_end(&mut response)?;
+        Ok(response)
+    }
+
+    /// The same with the response as a stream.
+    pub fn send(
+        &self,
+        mut socket: TcpStream,
+        subject: &Subject,
+        request: &[u8],
+    ) -> io::Result<Box<dyn Read>> {
         let name = subject.hosts.first().and_then(|host| identity::server_name(host));
         let name = name.unwrap_or(socket.peer_addr()?.ip().into());
         let connection = ClientConnection::new(self.config.clone(), name);
@@ -51,18 +63,25 @@ impl StatusClient {
             connection.peer_certificates().and_then(|it| PeerCertificate::verified_now(it, 0));
         let server = server.ok_or_else(|| io::Error::other("it presented no certificate"))?;
         server.check_name(subject).map_err(io::Error::other)?;
-        let (mut stream, mut response) = (StreamOwned::new(connection, socket), Vec::new());
+        let mut stream = StreamOwned::new(connection, socket);
         stream.write_all(request).map_err(explained)?;
-        stream.take(bytes_max).read_to_end(&mut response).map_err(explained)?;
-        Ok(response)
+        Ok(Box::new(Response(stream)))
+    }
+}
+
+struct Response(StreamOwned<ClientConnection, TcpStream>);
+
+impl Read for Response {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        self.0.read(bytes).map_err(explained)
     }
 }
 
 fn explained(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
-        Some(Error::InvalidMessage(_)) => {
-            io::Error::other("it does not speak TLS; check raft.tls.status there")
-        }
+        Some(Error::InvalidMessage(_)) => io::Error::other(
+            "it does not speak TLS; check raft.tls.status there, or raft.tls.operators",
+        ),
         Some(inner) => io::Error::other(explain::connection_error(inner)),
         None => error,
     }

@@ -181,6 +181,8 @@ pub struct Credentials {
     pub status_server: Arc<ServerConfig>,
     /// Asks for no client certificate.
     pub public_server: Arc<ServerConfig>,
+    /// Asks for one, and also accepts a client without.
+    pub optional_server: Arc<ServerConfig>,
     pub client: Arc<ClientConfig>,
     /// For the processes of this shard.
     pub authorities: Arc<Authorities>,
@@ -205,6 +207,7 @@ impl Credentials {
             server: server_config(verifier.clone(), &own),
             status_server: server_config(ChainVerifier::new(authorities.clone(), None), &own),
             public_server: server_config(WebPkiClientVerifier::no_client_auth(), &own),
+            optional_server: server_config(ChainVerifier::optional(authorities.clone()), &own),
             client: client_config(verifier, Some(own)),
             authorities,
             all_authorities,

@@ -48,6 +48,10 @@ impl Tls {
         match self.0 {}
     }
 
+    pub fn accept_optional_certificate(&self) -> io::Result<Session> {
+        match self.0 {}
+    }
+
     pub fn accept(&self, _: bool) -> io::Result<Session> {
         match self.0 {}
     }
@@ -78,6 +82,10 @@ pub struct PeerCertificate(Infallible);
 
 impl PeerCertificate {
     pub fn is_same(&self, _: &Self) -> bool {
+        match self.0 {}
+    }
+
+    pub fn operator<'a>(&self, _: &'a [String]) -> Option<&'a str> {
         match self.0 {}
     }
 
@@ -131,6 +139,10 @@ pub struct StatusClient(Infallible);
 impl StatusClient {
     pub fn load(files: &TlsFiles, _: bool) -> Result<Self, TlsError> {
         Err(TlsError::new("ca", &files.ca, MISSING))
+    }
+
+    pub fn send(&self, _: TcpStream, _: &Subject, _: &[u8]) -> io::Result<Box<dyn io::Read>> {
+        match self.0 {}
     }
 
     pub fn exchange(&self, _: TcpStream, _: &Subject, _: &[u8], _: u64) -> io::Result<Vec<u8>> {

@@ -6,7 +6,7 @@ use rustls::server::ParsedCertificate;
 
 use super::certificate::Certificate;
 use crate::types::members::HostAddress;
-use crate::types::tls::Subject;
+use crate::types::tls::{Subject, OPERATOR_URI_PREFIX};
 
 /// Mako calls its first process this, and many certificates contain the name for other reasons.
 const LOCALHOST: &str = "localhost";
@@ -38,10 +38,32 @@ impl PeerCertificate {
     pub fn check_name(&self, subject: &Subject) -> Result<(), String> {
         check_name(&self.leaf, subject)
     }
+
+    /// The first of these operators that it names. One that also names a process is valid for none.
+    pub fn operator<'a>(&self, operators: &'a [String]) -> Option<&'a str> {
+        let uris = Certificate::parse(&self.leaf).ok()?.uris;
+        let is_named =
+            |name: &&str| uris.iter().any(|it| it.strip_prefix(OPERATOR_URI_PREFIX) == Some(name));
+        let names_process = uris.iter().any(|it| it.starts_with(Subject::URI_PREFIX));
+        operators.iter().map(String::as_str).find(is_named).filter(|_| !names_process)
+    }
+
+    /// For the replication port, on which not every peer has a name to check.
+    pub(super) fn refuse_operator(&self) -> Result<(), String> {
+        refuse_operator(&Certificate::parse(&self.leaf)?)
+    }
+}
+
+fn refuse_operator(certificate: &Certificate) -> Result<(), String> {
+    if certificate.uris.iter().any(|it| it.starts_with(OPERATOR_URI_PREFIX)) {
+        return Err("the certificate is an operator's, and is not valid for a replica".to_owned());
+    }
+    Ok(())
 }
 
 pub fn check_name(der: &CertificateDer<'_>, subject: &Subject) -> Result<(), String> {
     let certificate = Certificate::parse(der)?;
+    refuse_operator(&certificate)?;
     let Subject { process, hosts, others } = subject;
     let hosts: Vec<_> = hosts.iter().map(|host| HostAddress::parse(host)).collect();
     let wanted = || {

@@ -102,6 +102,11 @@ impl Tls {
         )
     }
 
+    /// The same for a status port that serves any client, and takes commands from operators.
+    pub fn accept_optional_certificate(&self) -> io::Result<Session> {
+        self.accept_with(|it| &it.optional_server)
+    }
+
     fn accept_with(
         &self,
         select: impl Fn(&Credentials) -> &Arc<ServerConfig>,
@@ -122,6 +127,7 @@ impl Tls {
 
     /// Whether the present CAs would have accepted the peer. Expiry since then does not count.
     pub fn check_trust(&self, peer: &PeerCertificate) -> Result<(), String> {
+        peer.refuse_operator()?;
         if peer.reloads == self.reloads() && self.cluster_ca.is_none() {
             return Ok(());
         }
@@ -130,6 +136,7 @@ impl Tls {
 
     /// The same for a process of another shard. The certificate of a status client does not pass.
     pub fn check_cluster_trust(&self, peer: &PeerCertificate) -> Result<(), String> {
+        peer.refuse_operator()?;
         verify(&self.current().all_authorities, peer)
     }
 

@@ -41,11 +41,17 @@ pub struct ChainVerifier {
     /// See `overlap.rs`. The real names of the CAs are never sent: any stranger would learn them,
     /// and a large bundle would not fit.
     hint: Option<DistinguishedName>,
+    is_mandatory: bool,
 }
 
 impl ChainVerifier {
     pub fn new(authorities: Arc<Authorities>, hint: Option<DistinguishedName>) -> Arc<Self> {
-        Arc::new(Self { authorities, provider: provider(), hint })
+        Arc::new(Self { authorities, provider: provider(), hint, is_mandatory: true })
+    }
+
+    /// Also accepts a client without a certificate.
+    pub fn optional(authorities: Arc<Authorities>) -> Arc<Self> {
+        Arc::new(Self { authorities, provider: provider(), hint: None, is_mandatory: false })
     }
 
     /// The variant of the error decides which alert the other side gets.
@@ -110,6 +116,10 @@ impl ServerCertVerifier for ChainVerifier {
 }
 
 impl ClientCertVerifier for ChainVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.is_mandatory
+    }
+
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.hint.as_slice()
     }

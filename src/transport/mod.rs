@@ -57,6 +57,7 @@ mod settings;
 mod shutdown;
 mod socket;
 
+pub(crate) use cluster::ClusterLinks;
 pub use cluster::{Channel, ChannelError, Channels, Incident};
 pub use encryption::Encryption;
 pub use endpoint::Transport;

@@ -544,6 +544,11 @@ impl<'a> LogBytes<'a> {
     }
 }
 
+/// The control entry `entry` with another body.
+pub fn with_control_body(entry: &[u8], body: &[u8]) -> Bytes {
+    [&entry[..HEADER_BYTES], body].concat().into()
+}
+
 /// Encodes a control entry.
 pub fn encode_control(origin: Origin, body: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(HEADER_BYTES + body.len());

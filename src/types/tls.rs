@@ -90,6 +90,17 @@ impl Subject {
     }
 }
 
+/// The beginning of a URI that names an operator in a certificate.
+pub const OPERATOR_URI_PREFIX: &str = "urn:mako-raft:operator:";
+/// What [`is_operator_name`] accepts.
+pub const OPERATOR_RULE: &str = "1 to 64 letters, digits, dots, hyphens, underscores and @";
+
+/// Such a name needs no escaping in a URI, a file name or a log message.
+pub fn is_operator_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_@".contains(&byte);
+    (1..=64).contains(&name.len()) && name.bytes().all(is_allowed)
+}
+
 /// The state of a process's certificates.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CertificateStatus {

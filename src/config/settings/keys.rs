@@ -38,6 +38,7 @@ pub(super) enum Kind {
     File { field: fn(&mut Settings) -> &mut Option<PathBuf> },
     TlsMode,
     StatusTls,
+    Operators,
     Switch { field: fn(&mut Settings) -> &mut bool },
     Listen,
     StatusListen,
@@ -327,7 +328,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "tls.cluster_ca",
         default: "",
-        about: "A PEM file with the CAs of the [other shards](cluster.md#tls). Their processes may exchange reports with this \
+        about: "A PEM file with the CAs of the [other shards](cluster.md#tls). Their processes may exchange reports and calls with this \
                 one, but cannot join its shard.",
         kind: Kind::File { field: |settings| &mut settings.cluster_ca },
     },
@@ -355,6 +356,13 @@ pub const KEYS: &[Key] = &[
         default: "off",
         about: "Whether the status port speaks HTTPS. `mutual` also requires a client certificate from one of the CAs.",
         kind: Kind::StatusTls,
+    },
+    Key {
+        name: "tls.operators",
+        default: "",
+        about: "The operators who may give [commands from another machine](security.md#commands-from-another-machine), on the \
+                status port.",
+        kind: Kind::Operators,
     },
     Key {
         name: "tls.ca_overlap_ms",
@@ -420,6 +428,7 @@ impl Key {
             Kind::Listen => "addresses or names of this machine, or \"*\" for all interfaces, with or without a port \
                              (comma-separated or as a list)"
                 .to_owned(),
+            Kind::Operators => format!("a list of names, each of {}", crate::types::tls::OPERATOR_RULE),
             Kind::StatusListen => "off, or addresses and names as in listen".to_owned(),
             Kind::ControlPort => "a port from 1 to 65535".to_owned(),
             Kind::ControlSocket => "off, or a path of at most 107 bytes".to_owned(),

@@ -112,6 +112,8 @@ pub struct Settings {
     pub cluster: Option<PathBuf>,
     /// `raft.tls.cluster_ca`.
     pub cluster_ca: Option<PathBuf>,
+    /// `raft.tls.operators`.
+    pub operators: Vec<String>,
     /// The directory for the member table without a data directory; `None` chooses one.
     pub state_dir: Option<PathBuf>,
     /// The limit for spilled entries; 0 turns spilling off.
@@ -265,6 +267,7 @@ impl Default for Settings {
             shard_name: None,
             cluster: None,
             cluster_ca: None,
+            operators: Vec::new(),
             state_dir: None,
             spill_bytes: 0,
             data_dir: None,
@@ -348,6 +351,7 @@ impl Settings {
         settings.adapts_election = !given.contains_key("election_ms");
         settings.check_together(&given)?;
         settings.tls.check(&given)?;
+        settings.tls.check_operators(&settings.operators, &given)?;
         if settings.election_ms < 3 * settings.heartbeat_ms {
             warnings.push(format!(
                 "raft.election_ms: {} is less than three times heartbeat_ms {}: one late heartbeat can depose the leader",

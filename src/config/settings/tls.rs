@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use super::Given;
 use crate::config::sections::{self, Table};
-use crate::config::yaml::Value;
+use crate::config::yaml::{Node, Value};
 use crate::config::{ConfigError, Place};
-use crate::types::tls::{StatusTls, TlsFiles, TlsMode};
+use crate::types::tls::{is_operator_name, StatusTls, TlsFiles, TlsMode};
 
 const SECTION: &str = "tls";
 
@@ -40,6 +40,22 @@ impl TlsSettings {
         self.files().map_or(TlsMode::Off, |_| self.mode)
     }
 
+    pub(super) fn check_operators(
+        &self,
+        names: &[String],
+        given: &Given,
+    ) -> Result<(), ConfigError> {
+        match given.get("tls.operators").filter(|_| !names.is_empty() && self.files().is_none()) {
+            Some((place, key)) => Err(ConfigError::new(
+                place.clone(),
+                key,
+                "operators without TLS",
+                "raft.tls.ca, cert and key, and raft.tls.mode or raft.tls.status other than off",
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// A setting that asks for TLS must never be ignored for lack of a file.
     pub(super) fn check(&self, given: &Given) -> Result<(), ConfigError> {
         let files = [("tls.ca", &self.ca), ("tls.cert", &self.cert), ("tls.key", &self.key)];
@@ -57,6 +73,21 @@ impl TlsSettings {
             )),
             None => Ok(()),
         }
+    }
+}
+
+/// A list of names, or names with commas between them.
+pub(super) fn operators(node: &Node) -> Option<Vec<String>> {
+    let name = |text: &str| is_operator_name(text.trim()).then(|| text.trim().to_owned());
+    match &node.value {
+        Value::Null => Some(Vec::new()),
+        Value::Scalar(text) => text.split(',').map(name).collect(),
+        Value::Sequence(items) => {
+            let scalar =
+                |it: &Node| if let Value::Scalar(text) = &it.value { name(text) } else { None };
+            items.iter().map(|it| scalar(it)).collect()
+        }
+        Value::Mapping(_) => None,
     }
 }
 
@@ -124,6 +155,8 @@ mod tests {
             ("  tls: {mode: required}", "raft.tls.mode: TLS without raft.tls.ca, raft.tls.cert"),
             ("  tls: {status: on}", "raft.tls.status: TLS without"),
             ("  tls: {cluster_ca: a}", "raft.tls.cluster_ca: TLS without"),
+            ("  tls: {operators: ops}", "raft.tls.operators: operators without TLS"),
+            ("  tls: {operators: [../ops]}", "a list of names"),
             ("  tls: true", "a map with ca, cert and key"),
             ("  tls:\n  ca: a", "indented below it"),
             ("  tick_ms: 10\ntls: {ca: a}", "indented below raft"),

@@ -113,6 +113,8 @@ pub struct Cluster {
     is_end_requested: bool,
     /// Since when this leader could have opened the next epoch.
     can_open_since: Option<Time>,
+    /// The epoch of the last backup that another shard has cancelled.
+    cancelled_backup: Option<u64>,
 }
 
 impl Cluster {
@@ -125,6 +127,7 @@ impl Cluster {
             stage: Stage::Outside,
             is_end_requested: false,
             can_open_since: None,
+            cancelled_backup: None,
         }
     }
 
@@ -140,6 +143,9 @@ impl Cluster {
 
     /// Returns whether the report has news.
     pub fn receive(&mut self, shard: u16, report: ShardReport, now: Time) -> bool {
+        if report.backup == BackupStage::Cancelled {
+            self.cancelled_backup = Some(report.opening.epoch + 1);
+        }
         self.reports.receive(shard, report, now)
     }
 
@@ -171,6 +177,10 @@ impl Cluster {
         if let Stage::Running(running) = &mut self.stage {
             running.backup = running.backup.max(stage);
         }
+    }
+
+    pub fn cancelled_backup(&self) -> Option<u64> {
+        self.cancelled_backup
     }
 
     pub fn backup(&self) -> BackupStage {

@@ -1,7 +1,7 @@
 //! The latest report of each shard, and when this one sends its own.
 
 use crate::ids::Time;
-use crate::types::cluster::ShardReport;
+use crate::types::cluster::{BackupStage, ShardReport};
 
 /// A report whose timestamps have changed waits this long after the last one.
 const CHANGED_MS: u64 = 4;
@@ -117,6 +117,7 @@ impl Reports {
 fn is_urgent(old: &ShardReport, new: &ShardReport) -> bool {
     (old.term, old.opening.epoch, old.seal, old.executes, &old.requested_region)
         != (new.term, new.opening.epoch, new.seal, new.executes, &new.requested_region)
+        || old.backup != new.backup && new.backup == BackupStage::Cancelled
 }
 
 fn differs(old: &ShardReport, new: &ShardReport) -> bool {

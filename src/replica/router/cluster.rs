@@ -93,6 +93,19 @@ impl Replica {
         self.cluster_epoch().is_some_and(|it| it.opening.epoch >= epoch)
     }
 
+    /// This shard will have no part of the backup for `epoch`. The next one needs a new epoch.
+    pub fn cancel_cluster_backup(&mut self, epoch: u64) {
+        if self.cluster_backup() == Some(epoch) {
+            self.with_cluster(|cluster, _| cluster.advance_backup(BackupStage::Cancelled));
+            self.end_cluster_epoch(epoch - 1);
+        }
+    }
+
+    /// The epoch of the last backup that another shard has cancelled.
+    pub fn cancelled_cluster_backup(&self) -> Option<u64> {
+        self.cluster.as_deref()?.cancelled_backup()
+    }
+
     /// Opens the next epoch although a shard has lost data.
     ///
     /// # Errors

@@ -226,6 +226,7 @@ impl Ports for GroupPorts<'_> {
         for (shard, heartbeat) in heartbeats {
             links.send_heartbeat(shard, heartbeat);
         }
+        cluster.exchange_backups(links);
         if let Some(voters) = links.take_learned() {
             self.group.observe(|it| it.save_other_shards(cluster.place(), voters));
         }

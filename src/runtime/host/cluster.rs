@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use crate::replica::Replica;
 use crate::runtime::threads::sync::locked;
 use crate::runtime::threads::wakeup::Wakeup;
-use crate::transport::{Channel, ChannelError, Channels, Incident};
+use crate::transport::{Channel, ChannelError, Channels, ClusterLinks, Incident};
 use crate::types::cluster::{Place, RunningEpoch};
 
 /// The cluster of shards that this one belongs to. `docs/cluster.md` says what a host must do.
@@ -22,6 +22,10 @@ struct Shared {
     clock: AtomicU64,
     /// The epoch of the backup that this replica should prepare, or 0.
     backup_epoch: AtomicU64,
+    /// A backup of the cluster is complete, and the other shards have not been told.
+    has_backup_to_announce: AtomicBool,
+    /// Another shard has announced one, and its time has not been recorded.
+    has_completed_backup: AtomicBool,
     /// The host's requests that the replica has not seen yet.
     failed: AtomicU64,
     is_loaded: AtomicBool,
@@ -138,6 +142,8 @@ impl Cluster {
             channels,
             clock,
             backup_epoch,
+            has_backup_to_announce: false.into(),
+            has_completed_backup: false.into(),
             failed,
             is_loaded,
             wakeup,
@@ -179,6 +185,25 @@ impl Cluster {
 
     pub(crate) fn backup_epoch(&self) -> u64 {
         self.0.backup_epoch.load(Ordering::Relaxed)
+    }
+
+    /// The command that has stored the last part may reach no other shard.
+    pub(crate) fn announce_backup(&self) {
+        self.0.has_backup_to_announce.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn take_completed_backup(&self) -> bool {
+        self.0.has_completed_backup.swap(false, Ordering::Relaxed)
+    }
+
+    pub(in crate::runtime) fn exchange_backups(&self, links: &mut ClusterLinks) {
+        if self.0.has_backup_to_announce.load(Ordering::Relaxed) {
+            self.0.has_backup_to_announce.store(false, Ordering::Relaxed);
+            links.announce_backup();
+        }
+        if links.take_backup() {
+            self.0.has_completed_backup.store(true, Ordering::Relaxed);
+        }
     }
 
     /// The host must stop without waiting for other shards.

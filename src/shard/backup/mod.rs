@@ -5,8 +5,9 @@
 //! directory names that instead, and the command reads it without involving the host's process.
 //!
 //! - `local.rs`: the backup that a host takes of its own replica
-//! - `retained.rs`: this shard's part of the backup of a cluster
+//! - `retained.rs`, `job.rs`: a backup that the replica writes itself, for a cluster or a remote operator
 
+mod job;
 pub(super) mod local;
 pub(super) mod retained;
 

@@ -1,4 +1,6 @@
-//! The answer to a command on the control socket.
+//! The answer to a command.
+
+use std::io::Read;
 
 use crate::runtime::NoAnswer;
 use crate::shard::Error;
@@ -9,6 +11,8 @@ pub(in crate::shard) enum Reply {
     Done,
     /// The bytes that were requested.
     Data(Vec<u8>),
+    /// The same for many bytes, with their number.
+    Stream(u64, Box<dyn Read + Send>),
     /// The command waits for this, and the client must repeat it.
     Pending(String),
     Malformed(String),

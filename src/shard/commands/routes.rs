@@ -1,4 +1,4 @@
-//! The paths of the commands. Only the control socket accepts them.
+//! The paths of the commands. They come from the control socket, or from an operator.
 
 use std::sync::Arc;
 
@@ -38,8 +38,19 @@ const ACCEPT_LOSS: &str = "/cluster/accept-loss";
 const BEGIN_CLUSTER_BACKUP: &str = "/cluster/backup";
 /// The requests for a part of that backup.
 const CLUSTER_BACKUP: &str = "/cluster/backup/";
+/// Makes a single shard retain a backup in the same way, and answers with its number.
+const RETAIN_BACKUP: &str = "/backup/retain";
+/// The requests for that backup.
+const RETAINED_BACKUP: &str = "/backup/retained/";
 /// The id of no site.
 const NOBODY: i32 = -1;
+
+/// If the path only waits for a backup or fetches a piece of one: the part that all those share.
+pub(super) fn transfer_of(path: &str) -> Option<&str> {
+    let (common, last) = path.rsplit_once('/')?;
+    let is_backup = path.starts_with(BACKUP) || path.starts_with(CLUSTER_BACKUP);
+    (is_backup && last.parse::<u64>().is_ok()).then(|| &path[..=common.len()])
+}
 
 /// Carries out the command with this path.
 pub(in crate::shard) fn execute(
@@ -47,11 +58,15 @@ pub(in crate::shard) fn execute(
     instance: &Arc<Instance>,
     backups: &mut Backups,
 ) -> Reply {
+    if path == RETAIN_BACKUP {
+        return backups.retained.begin_alone(instance).unwrap_or_else(Reply::Refused);
+    }
+    if let Some(request) = path.strip_prefix(CLUSTER_BACKUP).or(path.strip_prefix(RETAINED_BACKUP))
+    {
+        return backups.retained.answer(request, instance).unwrap_or_else(Reply::Refused);
+    }
     if let Some(request) = path.strip_prefix(BACKUP) {
         return backups.answer(request, instance).map_or_else(Reply::Refused, Reply::Data);
-    }
-    if let Some(request) = path.strip_prefix(CLUSTER_BACKUP) {
-        return backups.retained.answer(request, instance).map_or_else(Reply::Refused, Reply::Data);
     }
     if let Some(request) = path.strip_prefix(membership::PREFIX) {
         return match membership::parse(request) {

@@ -2,14 +2,14 @@
 //!
 //! No client can hold others up: there is a bound on what is read of it, and a time by which it has asked.
 
-use std::io;
+use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mio::Token;
 
 use super::connection::Connection;
-use super::endpoint::Informant;
+use super::endpoint::{Informant, Response};
 use super::identity::Identity;
 use super::page::Page;
 use super::request::{self, Asked, REQUEST_BYTES_MAX};
@@ -20,6 +20,9 @@ const IGNORED_BYTES_MAX: usize = 32 << 10;
 const SILENCE: Duration = Duration::from_millis(900);
 /// For the rest of a request.
 const PATIENCE: Duration = Duration::from_secs(5);
+
+/// A long body is sent in pieces, between which the other clients are served.
+const PIECE_BYTES: u64 = 256 << 10;
 
 /// A new client is not dropped to make room during this time, so that a burst of clients is served.
 const GRACE: Duration = Duration::from_millis(250);
@@ -63,6 +66,10 @@ pub(super) struct Client {
     since: Instant,
     has_ended: bool,
     state: State,
+    /// Its name, if it has sent a command with an operator's certificate.
+    operator: Option<String>,
+    /// What follows the present answer.
+    body: Option<Box<dyn Read + Send>>,
 }
 
 enum State {
@@ -76,12 +83,26 @@ enum State {
 impl Client {
     pub fn new(token: Token, connection: Connection, protocol: Arc<Protocol>) -> Self {
         let state = State::Asks { heard: Vec::new() };
-        Self { token, connection, protocol, since: Instant::now(), has_ended: false, state }
+        Self {
+            token,
+            connection,
+            protocol,
+            since: Instant::now(),
+            has_ended: false,
+            state,
+            operator: None,
+            body: None,
+        }
     }
 
-    /// Whether it came over the control socket.
+    /// Whether it may give commands.
     pub fn is_operator(&self) -> bool {
-        self.connection.may_command()
+        self.connection.is_control() || self.operator.is_some()
+    }
+
+    /// Whether it is fetching a backup.
+    pub fn has_body(&self) -> bool {
+        self.body.is_some()
     }
 
     /// Whether it has its whole answer, and only has to close the connection.
@@ -105,18 +126,26 @@ impl Client {
     /// Reads what came and sends what can go. False when it is served.
     pub fn goes_on(&mut self, informant: &mut dyn Informant) -> io::Result<bool> {
         if let Some(asked) = self.listen()? {
-            let answer = self.answer(asked, informant);
+            let answer;
+            (answer, self.body) = self.answer(asked, informant);
             self.state = State::Gets { answer, sent_bytes: 0, is_sent: false, ignored_bytes: 0 };
         }
         let State::Gets { answer, sent_bytes, is_sent, ignored_bytes } = &mut self.state else {
             return Ok(true);
         };
+        if let Some(body) = self.body.as_mut().filter(|_| *sent_bytes == answer.len()) {
+            answer.clear();
+            *sent_bytes = 0;
+            if body.take(PIECE_BYTES).read_to_end(answer)? == 0 {
+                self.body = None;
+            }
+        }
         // As much as the connection takes now. With many partitions that is not all of it.
         while *sent_bytes < answer.len() {
             let Some(count) = self.connection.give(&answer[*sent_bytes..])? else { break };
             *sent_bytes += count;
         }
-        if *sent_bytes == answer.len() && !*is_sent {
+        if *sent_bytes == answer.len() && !*is_sent && self.body.is_none() {
             (*answer, *sent_bytes) = (Vec::new(), 0);
             *is_sent = self.connection.end()?;
         }
@@ -139,20 +168,33 @@ impl Client {
         if matches!(self.state, State::Asks { .. }) {
             // Unread input would reset the connection. If either call fails, the client is gone.
             let _ = self.listen();
-            let answer = self.answer(Asked::Wrong(503), informant);
+            let (answer, _) = self.answer(Asked::Wrong(503), informant);
             let _ = self.connection.give(&answer);
         }
     }
 
+    /// When it must be served even without an event.
+    pub fn due_at(&self) -> Option<Instant> {
+        let State::Gets { answer, sent_bytes, .. } = &self.state else { return self.asks_until() };
+        (self.has_body() && *sent_bytes == answer.len()).then_some(self.since)
+    }
+
     /// By then it is answered, whatever it has asked.
-    pub fn asks_until(&self) -> Option<Instant> {
+    fn asks_until(&self) -> Option<Instant> {
         let State::Asks { heard } = &self.state else { return None };
         Some(self.since + if self.speaks_http(heard) { PATIENCE } else { SILENCE })
     }
 
-    fn answer(&self, asked: Asked, informant: &mut dyn Informant) -> Vec<u8> {
-        let State::Asks { heard } = &self.state else { return Vec::new() };
-        self.protocol.answer(asked, heard, informant)
+    fn answer(&self, asked: Asked, informant: &mut dyn Informant) -> Response {
+        let State::Asks { heard } = &self.state else { return Response::default() };
+        let (mut body, operator) = (None, self.operator.as_deref());
+        let head = self.protocol.answer(asked, heard, &mut |asked| {
+            let Asked::Order(path) = asked else { return informant.answer(asked) };
+            let (head, rest) = informant.command(path, operator);
+            body = rest;
+            head
+        });
+        (head, body)
     }
 
     /// What it asks for, once that is known.
@@ -166,7 +208,11 @@ impl Client {
                 Some(count) => heard.extend_from_slice(&bytes[..count]),
             }
         }
-        let asked = request::read(heard, self.has_ended, self.connection.may_command());
+        if heard.starts_with(b"POST ") && self.operator.is_none() {
+            self.operator = self.connection.operator().map(str::to_owned);
+        }
+        let may_command = self.connection.is_control() || self.operator.is_some();
+        let asked = request::read(heard, self.has_ended, may_command);
         let is_late = self.asks_until().is_some_and(|until| until <= Instant::now());
         Ok(asked.or_else(|| self.unasked().filter(|_| is_late)))
     }

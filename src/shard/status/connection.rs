@@ -1,4 +1,4 @@
-//! Where clients come from: the status port, or the control socket, whose clients may give commands.
+//! Where clients come from: the status port, or the control socket.
 
 mod https;
 
@@ -13,9 +13,10 @@ use super::control_socket::ControlSocket;
 use crate::sys::descriptors;
 pub use https::Https;
 use https::HttpsStream;
+pub(super) use https::PortTls;
 
 pub(super) enum Listener {
-    Port(TcpListener, Option<Https>),
+    Port(TcpListener, Option<PortTls>),
     Control(ControlSocket),
 }
 
@@ -28,7 +29,7 @@ impl Listener {
         match self {
             Self::Port(listener, None) => Ok(Connection::Port(descriptors::accept(listener)?.0)),
             Self::Port(listener, Some(https)) => {
-                let stream = HttpsStream::new(descriptors::accept(listener)?.0, https)?;
+                let stream = HttpsStream::new(descriptors::accept(listener)?.0, https.clone())?;
                 Ok(Connection::Https(Box::new(stream)))
             }
             Self::Control(socket) => Ok(Connection::Control(socket.accept()?)),
@@ -53,8 +54,14 @@ pub(super) enum Connection {
 
 impl Connection {
     /// It belongs to the user that this process runs as.
-    pub fn may_command(&self) -> bool {
+    pub fn is_control(&self) -> bool {
         matches!(self, Self::Control(_))
+    }
+
+    /// The name of the client, if it is one of `raft.tls.operators`.
+    pub fn operator(&self) -> Option<&str> {
+        let Self::Https(stream) = self else { return None };
+        stream.operator()
     }
 
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
@@ -68,7 +75,7 @@ impl Connection {
 
     /// A silent client may be `nc`, which expects plain text.
     pub fn may_be_silent(&self) -> bool {
-        !matches!(self, Self::Https(_))
+        !matches!(self, Self::Https(stream) if !stream.is_plaintext())
     }
 
     /// Nothing more is written. False: TLS still has bytes to send, so call it again later.

@@ -13,7 +13,7 @@ use mio::net::TcpListener;
 use mio::{Events, Poll, Token, Waker};
 
 use super::client::{Client, Protocol};
-use super::connection::{Connection, Listener};
+use super::connection::{Connection, Listener, PortTls};
 use super::control_socket::ControlSocket;
 use super::history::LOOK_EVERY;
 use super::request::Asked;
@@ -31,10 +31,17 @@ const ANSWERS_BYTES_MAX: usize = 48 << 20;
 /// After a client could not be accepted.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
+/// The response to a command, and a long body that follows it.
+pub type Response = (Vec<u8>, Option<Box<dyn io::Read + Send>>);
+
 /// Who knows what clients want to know.
 pub trait Informant: Send {
     /// What a client gets.
     fn answer(&mut self, asked: Asked) -> Vec<u8>;
+    /// Carries out a command, which comes from the control socket unless it has an operator.
+    fn command(&mut self, path: String, _operator: Option<&str>) -> Response {
+        (self.answer(Asked::Order(path)), None)
+    }
     /// Called every two seconds.
     fn look(&mut self) {}
 }
@@ -77,7 +84,17 @@ impl StatusEndpoint {
         protocol: Protocol,
         informant: impl Informant + 'static,
     ) -> io::Result<Self> {
-        let ports = ports.into_iter().map(|listener| Listener::Port(listener, https.clone()));
+        Self::open_secured(ports, https.map(PortTls::from), control, protocol, informant)
+    }
+
+    pub(super) fn open_secured(
+        ports: Vec<TcpListener>,
+        tls: Option<PortTls>,
+        control: Option<ControlSocket>,
+        protocol: Protocol,
+        informant: impl Informant + 'static,
+    ) -> io::Result<Self> {
+        let ports = ports.into_iter().map(|listener| Listener::Port(listener, tls.clone()));
         let mut listeners: Vec<Listener> = ports.chain(control.map(Listener::Control)).collect();
         let poll = descriptors::with_standard_taken(Poll::new)?;
         for listener in &mut listeners {
@@ -159,7 +176,7 @@ impl Server {
                 }
             }
             let now = Instant::now();
-            let is_due = |client: &&Client| client.asks_until().is_some_and(|until| until <= now);
+            let is_due = |client: &&Client| client.due_at().is_some_and(|until| until <= now);
             let due: Vec<Token> =
                 self.clients.iter().filter(is_due).map(|client| client.token).collect();
             due.into_iter().for_each(|token| self.serve(token));
@@ -173,7 +190,7 @@ impl Server {
     /// Until something is to be done without an event.
     fn patience(&self) -> Duration {
         let now = Instant::now();
-        let asks = self.clients.iter().filter_map(Client::asks_until).chain([self.next_look]);
+        let asks = self.clients.iter().filter_map(Client::due_at).chain([self.next_look]);
         let asks = asks.map(|until| until.saturating_duration_since(now));
         asks.chain(self.accepts_later.then_some(ACCEPT_AGAIN)).min().unwrap_or(LOOK_EVERY)
     }
@@ -242,9 +259,10 @@ impl Server {
             self.clients.remove(index);
         }
         while self.clients.iter().map(Client::answer_bytes).sum::<usize>() > ANSWERS_BYTES_MAX
-            && self.dismiss_oldest(|client| client.token != token && client.answer_bytes() > 0)
-        {
-        }
+            && self.dismiss_oldest(|client| {
+                client.token != token && client.answer_bytes() > 0 && !client.has_body()
+            })
+        {}
     }
 }
 

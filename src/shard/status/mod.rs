@@ -46,8 +46,9 @@ use super::backup::Backups;
 use super::{commands, Instance, Report};
 pub use client::Protocol;
 pub use connection::Https;
+use connection::PortTls;
 use control_socket::ControlSocket;
-use endpoint::{Informant, StatusEndpoint};
+use endpoint::{Informant, Response, StatusEndpoint};
 use history::History;
 use identity::Identity;
 use page::Page;
@@ -91,13 +92,19 @@ pub(super) fn open(
         identity: Some(Identity::of(configuration, configuration.topology.me)),
     };
     let mode = configuration.settings.tls.status;
-    let certificates = instance.runtime.certificates.clone().filter(|_| mode != StatusTls::Off);
-    let requires_certificate = mode == StatusTls::Mutual;
-    let https = certificates.map(|certificates| Https { certificates, requires_certificate });
-    let scheme = if https.is_some() { "https" } else { "http" };
-    let or_nc = if https.is_none() && protocol.allows_text { " or nc" } else { "" };
-    let pages = Pages { instance, history: History::default(), backups: Backups::default() };
-    match StatusEndpoint::open_with(ports, https, control, protocol, pages) {
+    let operators: Arc<[String]> = configuration.settings.operators.as_slice().into();
+    if ports.is_empty() && !operators.is_empty() {
+        log::warn!("raft.tls.operators has no effect without a status port; set raft.control_port");
+    }
+    let is_https = mode != StatusTls::Off;
+    let certificates =
+        instance.runtime.certificates.clone().filter(|_| is_https || !operators.is_empty());
+    let tls = certificates.map(|certificates| PortTls { certificates, mode, operators });
+    let scheme = if is_https { "https" } else { "http" };
+    let or_nc = if !is_https && protocol.allows_text { " or nc" } else { "" };
+    let (history, backups, audit_log) = Default::default();
+    let pages = Pages { instance, history, backups, audit_log };
+    match StatusEndpoint::open_secured(ports, tls, control, protocol, pages) {
         Ok(endpoint) => {
             place.into_iter().for_each(|place| log::info!("status: {scheme}://{place}/{or_nc}"));
             Some(endpoint)
@@ -190,6 +197,7 @@ struct Pages {
     instance: Arc<Instance>,
     history: History,
     backups: Backups,
+    audit_log: commands::AuditLog,
 }
 
 impl Informant for Pages {
@@ -199,10 +207,7 @@ impl Informant for Pages {
         let (path, is_head) = match asked {
             Asked::Text => return text().into_bytes(),
             Asked::Wrong(status) => return Page::text(status, "").into_bytes(false),
-            Asked::Order(path) => {
-                let reply = commands::execute(&path, &self.instance, &mut self.backups);
-                return page::command_response(reply);
-            }
+            Asked::Order(path) => return self.command(path, None).0,
             Asked::Page { path, is_head } => (path, is_head),
         };
         let page = match path.as_str() {
@@ -223,6 +228,14 @@ impl Informant for Pages {
             _ => Page::text(404, PAGES),
         };
         page.into_bytes(is_head)
+    }
+
+    fn command(&mut self, path: String, operator: Option<&str>) -> Response {
+        let mut execute = || commands::execute(&path, &self.instance, &mut self.backups);
+        page::command_response(match operator {
+            Some(operator) => self.audit_log.run(operator, &path, execute),
+            None => execute(),
+        })
     }
 
     fn look(&mut self) {

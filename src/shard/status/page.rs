@@ -1,5 +1,6 @@
 //! An answer in HTTP.
 
+use super::endpoint::Response;
 use crate::shard::commands::Reply;
 
 /// The kind of a page for a browser.
@@ -48,17 +49,19 @@ impl Page {
     }
 }
 
+fn data_head(length: u64) -> Vec<u8> {
+    format!(
+        "HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: {length}\r\n\
+         Connection: close\r\n\r\n"
+    )
+    .into()
+}
+
 /// The HTTP response to a command.
-pub(super) fn command_response(reply: Reply) -> Vec<u8> {
+pub(super) fn command_response(reply: Reply) -> Response {
     let (status, text) = match reply {
-        Reply::Data(body) => {
-            let head = format!(
-                "HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: {}\r\n\
-                 Connection: close\r\n\r\n",
-                body.len()
-            );
-            return [head.as_bytes(), &body].concat();
-        }
+        Reply::Data(body) => return ([data_head(body.len() as u64), body].concat(), None),
+        Reply::Stream(length, body) => return (data_head(length), Some(body)),
         Reply::Done => (200, "done".to_owned()),
         Reply::Pending(text) => (202, text),
         Reply::Malformed(text) => (400, text),
@@ -67,5 +70,5 @@ pub(super) fn command_response(reply: Reply) -> Vec<u8> {
         Reply::Unavailable(text) => (503, text),
         Reply::Unfinished(text) => (504, text),
     };
-    Page::text(status, text + "\n").into_bytes(false)
+    (Page::text(status, text + "\n").into_bytes(false), None)
 }

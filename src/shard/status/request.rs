@@ -65,10 +65,12 @@ fn path_of(target: &str) -> &str {
 
 fn page(request: &Request<'_, '_>, may_command: bool) -> Asked {
     let path = path_of(request.path.unwrap_or_default()).to_owned();
+    // Any web page could make a browser send a command with the certificate that it holds.
+    let is_browser = request.headers.iter().any(|it| it.name.eq_ignore_ascii_case("origin"));
     match request.method {
         Some("GET") => Asked::Page { path, is_head: false },
         Some("HEAD") => Asked::Page { path, is_head: true },
-        Some("POST") if may_command => Asked::Order(path),
+        Some("POST") if may_command && !is_browser => Asked::Order(path),
         _ => Asked::Wrong(405),
     }
 }
@@ -107,10 +109,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_control_socket_accepts_commands() {
+    fn only_an_authorised_client_that_is_no_browser_gives_commands() {
         let command = b"POST /force-new-cluster HTTP/1.1\r\n\r\n";
         assert_eq!(read(command, false, false), Some(Asked::Wrong(405)));
         assert_eq!(read(command, false, true), Some(Asked::Order("/force-new-cluster".into())));
+        let from_page = b"POST /force-new-cluster HTTP/1.1\r\nOrigin: null\r\n\r\n";
+        assert_eq!(read(from_page, false, true), Some(Asked::Wrong(405)));
     }
 
     #[test]

@@ -29,6 +29,8 @@ pub struct ClusterLinks {
     directory: Directory,
     /// The directory has voters that have not been stored yet.
     has_learned: bool,
+    /// Another shard has announced a complete backup.
+    has_backup: bool,
     targets: Targets,
     connector: Connector,
     /// A link or the opening has changed since the last tick.
@@ -56,6 +58,7 @@ impl ClusterLinks {
             own: Hello { place, voters: own.voters, identity },
             directory: Directory::new(shards, learned),
             has_learned: false,
+            has_backup: false,
             targets: Targets::new(),
             connector: Connector::new(channels, partitions),
             has_changed: true,
@@ -132,6 +135,16 @@ impl ClusterLinks {
             it.target.is_none() && it.has_observations && it.is_served() && is_of_shard
         };
         self.send_to(is_addressed, &frame(&ClusterMessage::Heartbeat(heartbeat)));
+    }
+
+    pub fn announce_backup(&mut self) {
+        let is_addressed = |it: &Link| it.target.is_none() && it.has_observations && it.is_served();
+        self.send_to(is_addressed, &frame(&ClusterMessage::BackedUp));
+    }
+
+    /// Whether another shard has announced a complete backup since the last call.
+    pub fn take_backup(&mut self) -> bool {
+        std::mem::take(&mut self.has_backup)
     }
 
     /// The processes that could not be dialled.
@@ -418,6 +431,7 @@ impl ClusterLinks {
                     events.push(TransportEvent::ClusterHeartbeat { shard, from, heartbeat });
                 }
             }
+            (ClusterMessage::BackedUp, Some(_), true) => self.has_backup |= link.is_served(),
             (ClusterMessage::Refusal(cause), Some(key), true) => {
                 let text = format!("{} refuses this shard, because {cause:.1000}", describe(key));
                 events.log_cause(Topic::ShardRefused, &cause, NoticeLevel::Warning, now, || {

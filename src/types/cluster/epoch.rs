@@ -121,6 +121,13 @@ pub struct Opening {
 }
 
 impl Opening {
+    /// Identifies the opening, because the numbers of epochs repeat after a restore.
+    pub fn checksum(&self) -> u64 {
+        let mut bytes = Vec::new();
+        self.encode(&mut bytes);
+        xxh3(&bytes)
+    }
+
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         for number in [self.epoch, self.cut, self.floor] {
             out.put_u64_le(number);

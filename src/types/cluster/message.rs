@@ -14,6 +14,7 @@ const REPORT: u8 = 3;
 const HEARTBEAT: u8 = 4;
 const REFUSAL: u8 = 5;
 const OPEN_CHANNEL: u8 = 6;
+const BACKED_UP: u8 = 7;
 
 /// The first message in both directions. It is repeated after a change of members or lineage.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +86,8 @@ pub enum ClusterMessage {
     Refusal(String),
     /// In place of the first hello. Since level 10.
     OpenChannel(ChannelRequest),
+    /// All parts of a backup of the cluster have been stored. Since level 10.
+    BackedUp,
 }
 
 impl ClusterMessage {
@@ -120,6 +123,7 @@ impl ClusterMessage {
                 out.put_u64_le(epoch);
                 out.put_u32_le(tag);
             }
+            Self::BackedUp => out.put_u8(BACKED_UP),
             Self::Refusal(cause) => {
                 out.put_u8(REFUSAL);
                 put_text(&mut out, cause);
@@ -151,6 +155,7 @@ impl ClusterMessage {
                 epoch: rest.u64()?,
                 tag: rest.u32()?,
             }),
+            BACKED_UP => Self::BackedUp,
             REFUSAL => Self::Refusal(rest.cluster_text()?),
             _ => return Err("an unknown message between shards"),
         };

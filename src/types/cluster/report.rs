@@ -45,6 +45,8 @@ pub enum BackupStage {
     Preparing,
     /// The epoch ends once all shards are ready.
     Ready,
+    /// This shard will have no part, so the others drop theirs. Since level 10.
+    Cancelled,
 }
 
 /// The incarnations of the leaders in the sender's epoch, given by their [tags](crate::ids::RunId::tag).
@@ -105,7 +107,9 @@ impl ShardReport {
 
     /// The report as a process below level 10 can read it.
     pub fn for_earlier_release(&self) -> Self {
-        Self { incarnations: None, ..self.clone() }
+        let backup =
+            Some(self.backup).filter(|&it| it != BackupStage::Cancelled).unwrap_or_default();
+        Self { incarnations: None, backup, ..self.clone() }
     }
 
     /// The shard as the next opening lists it, once it has sealed.
@@ -158,6 +162,7 @@ impl ShardReport {
                 0 => BackupStage::Unrequested,
                 1 => BackupStage::Preparing,
                 2 => BackupStage::Ready,
+                3 => BackupStage::Cancelled,
                 _ => return Err("an unknown stage of a backup"),
             },
             incarnations: match rest.rest() {

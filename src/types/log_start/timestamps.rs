@@ -32,6 +32,13 @@ impl Timestamps {
         is_valid.then_some(()).ok_or("a log start with an impossible release")
     }
 
+    /// For a shard that is restored into a cluster of another name.
+    pub fn rename_cluster(&mut self, name: &str) {
+        if let Some(cluster) = &mut self.cluster {
+            name.clone_into(&mut cluster.place.name);
+        }
+    }
+
     /// `None` for a single shard, and during the initial load of a cluster.
     pub fn cluster(&self) -> Option<&ClusterEpoch> {
         self.cluster.as_deref()
