@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use mako_raft::config::members::{parse_address, Address};
+use mako_raft::types::tls::{is_operator_name, OPERATOR_RULE};
 
 /// Inspects and operates a mako-raft shard and the files of its replicas.
 #[derive(Parser)]
@@ -17,6 +18,9 @@ use mako_raft::config::members::{parse_address, Address};
 pub struct Arguments {
     #[command(subcommand)]
     pub command: Command,
+    /// Reaches the replicas from any machine, with the certificate of this operator (raft.tls.operators)
+    #[arg(long, global = true, value_name = "NAME", value_parser = operator)]
+    pub operator: Option<String>,
 }
 
 #[derive(Subcommand)]
@@ -112,7 +116,7 @@ pub struct Status {
 #[command(after_help = "Example:  mako-raft init -f shard.yml\n\n\
     Start a majority of the voters, and run it once on the machine of any of them, as the user that the replica runs as. \
     It is refused if a process that can be reached already belongs to a shard. Do not put it into a start script: if the \
-    existing shard cannot be reached, it creates a second one.\n\n\
+    existing shard cannot be reached, it creates a second one. With a cluster file, it creates every shard.\n\n\
     Exit status: 0 the new shard has a leader; 1 it failed or was refused; 3 it is still waiting at the timeout.")]
 pub struct Init {
     #[command(flatten)]
@@ -170,7 +174,7 @@ pub struct Transfer {
 pub struct Drain {
     #[command(flatten)]
     pub shard: Shard,
-    /// Drains only the process of this name; by default, all that run on this machine
+    /// Drains only the process of this name; by default, all that run on this machine. --operator needs it
     #[arg(short = 'P', long, value_name = "PROCESS")]
     pub process: Option<String>,
     /// Lets the replicas lead again without a restart
@@ -268,7 +272,8 @@ pub struct AcceptLoss {
     Run it on the replica's machine, as the user that the replica runs as. Commits continue meanwhile. A replica in \
     memory may first take a snapshot. With -r instead of -f, it reads the data directory of a stopped replica.\n\n\
     With a cluster file, run it on the machine of any leader. The cluster pauses once, and the directory after -o gets a \
-    file for each shard. If a shard's leader is on another machine, it exits with 3 and prints the command to run there.")]
+    file for each shard, and then a manifest. Without --operator, if a shard's leader is on another machine, it \
+    exits with 3 and prints the command to run there.")]
 pub struct Backup {
     /// A configuration file of the shard; repeat -f for several. For a shard without files, a
     /// replica's data directory or control socket
@@ -291,7 +296,8 @@ pub struct Backup {
     /// Continues the backup of a cluster that has printed this epoch on another machine
     #[arg(long, value_name = "NUMBER", conflicts_with = "data_dir")]
     pub epoch: Option<u64>,
-    /// How long to wait for the snapshot of a replica in memory, in seconds
+    /// How long to wait for the snapshot of a replica in memory, and for the backups that replicas
+    /// write for a cluster or with --operator, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
     pub timeout: Duration,
 }
@@ -325,10 +331,13 @@ pub struct Restore {
     /// Its data directory, which must be empty or missing; by default, raft.data_dir
     #[arg(short = 'r', long, value_name = "DIRECTORY")]
     pub data_dir: Option<PathBuf>,
-    /// Allows a backup of a shard with another name than raft.shard_name
+    /// Allows a backup of a shard with another name than raft.shard_name, or of a cluster with another name
     #[arg(long)]
     pub rename: bool,
-    /// The backup; - for standard input
+    /// Chooses among several backups of a cluster in one directory
+    #[arg(long, value_name = "NUMBER")]
+    pub epoch: Option<u64>,
+    /// The backup; - for standard input. For a shard of a cluster, also the directory of all parts
     pub backup: PathBuf,
 }
 
@@ -422,7 +431,8 @@ pub enum Log {
     },
     /// Reads the whole log and the snapshot, and reports damage or a gap between them
     Verify {
-        /// A data directory (raft.data_dir), a group's folder in it, or a backup (- for standard input)
+        /// A data directory (raft.data_dir), a group's folder in it, a backup (- for standard input), or
+        /// the directory of a cluster's backups
         #[arg(value_name = "PATH")]
         directory: PathBuf,
     },
@@ -450,7 +460,8 @@ pub struct Check {
 #[derive(Args)]
 #[command(after_help = "Example:  mako-raft certs -f shard.yml\n\n\
     Writes ca.pem and ca.key, PROCESS.pem and PROCESS.key for each process, and client.pem and client.key for clients of \
-    the status port. Existing files are never changed. If the directory already has a CA, that CA issues the missing \
+    the status port. It writes operator-NAME.pem and operator-NAME.key for each name in raft.tls.operators or after \
+    --operator. Existing files are never changed. If the directory already has a CA, that CA issues the missing \
     certificates, so to renew a certificate, move its two files away and run the command again.\n\n\
     Each shard needs a CA and a directory of its own. With a cluster file, it creates a subdirectory for each shard, and \
     cluster-ca.pem with all their CAs.")]
@@ -483,6 +494,10 @@ pub enum Shell {
 fn member(text: &str) -> Result<(String, String), String> {
     let (name, address) = text.rsplit_once('=').ok_or("expected NAME=HOST:PORT")?;
     Ok((name.to_owned(), address.to_owned()))
+}
+
+fn operator(text: &str) -> Result<String, String> {
+    is_operator_name(text).then(|| text.to_owned()).ok_or(format!("expected {OPERATOR_RULE}"))
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {

@@ -1,11 +1,12 @@
-//! Asks one replica, over its status port or over its control socket, which also accepts commands.
+//! Asks one replica, over its status port or over its control socket.
 //!
 //! Every request names the replica that it is for, and a reply from another replica is an error.
 
 use std::fmt;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,6 +26,10 @@ const ANSWER: Duration = Duration::from_secs(25);
 /// No answer is longer.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 
+const HEAD_BYTES_MAX: u64 = 8 << 10;
+
+const NOT_AN_OPERATOR: &str =
+    "it takes no commands from this operator; check its raft.tls.operators";
 const UNKNOWN_COMMAND: &str = "it runs a version without this command; upgrade it first";
 
 /// Why a replica's answer is not known.
@@ -43,10 +48,27 @@ impl From<Failure> for String {
     }
 }
 
-/// A control socket, and the replica that is expected there.
+/// Where a replica accepts commands, and the replica that is expected there.
 pub struct Socket {
-    pub path: PathBuf,
+    pub address: Address,
     pub replica: Identity,
+}
+
+pub enum Address {
+    Control(PathBuf),
+    /// A status port, with an operator's certificate.
+    Remote {
+        host: HostAddress,
+        port: u16,
+        client: Arc<StatusClient>,
+        subject: Subject,
+    },
+}
+
+impl Socket {
+    pub fn is_remote(&self) -> bool {
+        matches!(self.address, Address::Remote { .. })
+    }
 }
 
 /// The status that `replica` shows at `host` and `port`. With `https`, it must prove who it is.
@@ -147,6 +169,24 @@ pub fn fetch(socket: &Socket, path: &str) -> Result<Bytes, String> {
     }
 }
 
+/// The same for data of any length, which the caller must know.
+pub fn download(socket: &Socket, path: &str) -> Result<impl Read, String> {
+    let (peer, mut head) = (Peer::at(socket, ANSWER), Vec::new());
+    let stream = send(socket, &peer.request("POST", path), ANSWER).and_then(|stream| {
+        let mut stream = BufReader::new(stream).take(HEAD_BYTES_MAX);
+        while !head.ends_with(b"\r\n\r\n") && stream.read_until(b'\n', &mut head)? > 0 {}
+        Ok(stream)
+    });
+    let stream = stream.map_err(|error| peer.unreached(error))?;
+    match peer.answer(Ok(head))?.status {
+        200 => Ok(stream.into_inner()),
+        status => {
+            let text = printable(io::read_to_string(stream).unwrap_or_default().trim_end());
+            Err(peer.unreached(format!("HTTP status {status} {text:.200}")).into())
+        }
+    }
+}
+
 struct Answer {
     status: u16,
     body: String,
@@ -163,8 +203,11 @@ struct Peer<'a> {
 
 impl<'a> Peer<'a> {
     fn at(socket: &'a Socket, timeout: Duration) -> Self {
-        let address = socket.path.display().to_string();
-        Self { replica: &socket.replica, address, setting: "control_socket", timeout }
+        let (address, setting) = match &socket.address {
+            Address::Control(path) => (path.display().to_string(), "control_socket"),
+            Address::Remote { host, port, .. } => (host.with_port(*port), "control_port"),
+        };
+        Self { replica: &socket.replica, address, setting, timeout }
     }
 
     fn request(&self, method: &str, path: &str) -> Vec<u8> {
@@ -182,6 +225,9 @@ impl<'a> Peer<'a> {
         let (head, body) = text.split_once("\r\n\r\n").unwrap_or(("", &text));
         self.replica.check(head).map_err(|mismatch| self.wrong_replica(&mismatch))?;
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
+        if status == 405 {
+            return Err(self.unreached(NOT_AN_OPERATOR));
+        }
         Ok(Answer { status, body: body.to_owned() })
     }
 
@@ -234,11 +280,30 @@ fn connect(host: &HostAddress, port: u16, timeout: Duration) -> io::Result<TcpSt
 }
 
 fn over(socket: &Socket, request: &[u8], timeout: Duration) -> io::Result<Vec<u8>> {
-    exchange(control_socket::connect(&socket.path, timeout)?, request)
+    read_response(send(socket, request, timeout)?)
+}
+
+fn send(socket: &Socket, request: &[u8], timeout: Duration) -> io::Result<Box<dyn Read>> {
+    match &socket.address {
+        Address::Control(path) => {
+            let mut stream = control_socket::connect(path, timeout)?;
+            stream.write_all(request)?;
+            Ok(Box::new(stream))
+        }
+        Address::Remote { host, port, client, subject } => {
+            let stream = connect(host, *port, timeout)?;
+            stream.set_nodelay(true)?;
+            client.send(stream, subject, request)
+        }
+    }
 }
 
 fn exchange(mut stream: impl Read + Write, request: &[u8]) -> io::Result<Vec<u8>> {
     stream.write_all(request)?;
+    read_response(stream)
+}
+
+fn read_response(stream: impl Read) -> io::Result<Vec<u8>> {
     let mut response = Vec::new();
     stream.take(ANSWER_BYTES_MAX).read_to_end(&mut response)?;
     Ok(response)

@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::settings::BootstrapMode;
 use mako_raft::shard::report::{Report, Role, Word};
 use mako_raft::types::members::{is_learner, Verdict};
 
 use crate::arguments::{Init, Resume};
+use crate::cluster::{worst, Cluster};
 use crate::replicas::{is_member, Replicas, STATUS_TIMEOUT};
 use crate::status::printable;
 use crate::{ask, Unfinished};
@@ -15,19 +17,44 @@ use crate::{ask, Unfinished};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub fn init(arguments: &Init) -> Result<String, Unfinished> {
-    let replicas = Replicas::of(&arguments.shard)?;
+    let Some(cluster) = Cluster::named_by(&arguments.shard.files)? else {
+        return init_shard(&Replicas::of(&arguments.shard)?, arguments);
+    };
+    let results = cluster.each(|_, shard| init_shard(shard, arguments));
+    let line = |(number, result): (usize, &Result<String, _>)| {
+        Some(format!("Shard {number}: {}", result.as_ref().ok()?))
+    };
+    crate::print(&results.iter().enumerate().filter_map(line).collect::<String>());
+    worst(&results).map(|()| String::new())
+}
+
+/// If two shards have the same name, a replica of the other one may answer.
+fn check_shard(replicas: &Replicas, status: &Report) -> Result<(), String> {
+    let Ok(Some((_, place))) = ClusterFile::of(&replicas.configuration) else { return Ok(()) };
+    match status.cluster.as_ref().filter(|it| (&it.name, it.shard) != (&place.name, place.shard)) {
+        Some(other) => Err(format!(
+            "No shard was created: the files describe {place}, but a replica of shard {} in {:?} \
+             has answered. See mako-raft config check.",
+            other.shard, other.name
+        )),
+        None => Ok(()),
+    }
+}
+
+fn init_shard(replicas: &Replicas, arguments: &Init) -> Result<String, Unfinished> {
     let is_voter = |status: &Report| !is_learner(&status.process);
     let (socket, status) = match &arguments.process {
         Some(name) => replicas.control_socket(replicas.voter(name)?)?,
         None => replicas.first_socket((is_voter, "a learner does not vote"), STATUS_TIMEOUT)?,
     };
     check_version(&status)?;
+    check_shard(replicas, &status)?;
     let deadline = Instant::now() + arguments.timeout;
     loop {
         let interrupted = |why| format!("The outcome is unknown: {why}. See mako-raft status.");
         match ask::verdict(&socket, "/init").map_err(interrupted)? {
             Verdict::Done => return Ok("Created the shard.\n".to_owned()),
-            Verdict::Refused(_) if arguments.if_not_exists && exists(&replicas) => {
+            Verdict::Refused(_) if arguments.if_not_exists && exists(replicas) => {
                 return Ok("The shard exists already.\n".to_owned());
             }
             Verdict::Refused(reason) => {

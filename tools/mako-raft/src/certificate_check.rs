@@ -20,6 +20,9 @@ pub fn run(configuration: &Configuration, only: Option<&Process>) -> Result<Stri
         StatusTls::Mutual => "HTTPS with client certificates",
     };
     let mut text = format!("TLS between replicas: {}; status: {status}\n", settings.peer_mode());
+    if !configuration.settings.operators.is_empty() {
+        let _ = writeln!(text, "operators: {}", configuration.settings.operators.join(", "));
+    }
     let processes = only.map_or(&configuration.topology.processes[..], std::slice::from_ref);
     let files = |process: &Process| certificates::files(configuration, &process.name);
     let all: Vec<(&Process, TlsFiles)> =

@@ -8,6 +8,7 @@ use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::topology::{Process, Role, Topology};
 use mako_raft::config::{self, settings::PreferredLeader, ConfigError, Configuration};
 use mako_raft::helper::certificates;
+use mako_raft::ids::Level;
 use mako_raft::types::cluster::Place;
 
 use crate::arguments::Check;
@@ -89,7 +90,13 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
     }
     let _ = writeln!(text, "fingerprint: {:016x}", topology.fingerprint);
     let cluster = ClusterFile::of(configuration).map_err(|error| error.to_string())?;
-    if let Some((_, place)) = &cluster {
+    if let Some((file, place)) = &cluster {
+        file.check_names().map_err(|error| error.to_string())?;
+        if settings.level_max < Level::CLUSTER {
+            return Err(
+                format!("raft.cluster needs {}; remove raft.level_max", Level::CLUSTER).into()
+            );
+        }
         let _ = writeln!(text, "cluster: {place}");
     }
     configuration.former.iter().for_each(|former| text += &changes(former, topology));

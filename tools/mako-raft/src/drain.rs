@@ -15,7 +15,7 @@ use crate::ask::{self, Socket};
 use crate::cluster::{self, in_parallel, Cluster};
 use crate::replicas::Replicas;
 use crate::status::{printable, Observed};
-use crate::Unfinished;
+use crate::{operator, Unfinished};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A replica that is down must not use up the whole wait.
@@ -34,6 +34,11 @@ struct Local {
 }
 
 pub fn run(arguments: &Drain) -> Result<String, Unfinished> {
+    if operator::name().is_some() && arguments.process.is_none() {
+        return Err(Unfinished::Arguments(
+            "with --operator, name the process to drain with -P".to_owned(),
+        ));
+    }
     let shards = match Cluster::named_by(&arguments.shard.files)? {
         Some(cluster) => cluster.shards,
         None => vec![Replicas::of(&arguments.shard)?],
@@ -44,8 +49,9 @@ pub fn run(arguments: &Drain) -> Result<String, Unfinished> {
     let Some(subject) = describe(&locals) else {
         let name = arguments.process.as_deref().map_or(String::new(), |it| format!(" {it:?}"));
         return Err(Unfinished::Failed(format!(
-            "No replica{name} accepts commands on this machine. Run this on a replica's machine, as \
-             root or as the user that the replica runs as."
+            "No replica{name} accepts commands {}. {}",
+            operator::reach(),
+            operator::remedy()
         )));
     };
     if arguments.cancel {
@@ -132,6 +138,7 @@ impl Local {
                 Err(problem) if running.contains(&process.name) && has_local_address(process) => {
                     return Err(problem);
                 }
+                Err(problem) if operator::name().is_some() => return Err(problem),
                 Err(_) => {}
             }
         }

@@ -9,7 +9,7 @@ use mako_raft::helper::status::human_size;
 use mako_raft::replica::control::Control;
 use mako_raft::replica::payload::{Body, Payload};
 use mako_raft::storage::disk::survey::Survey;
-use mako_raft::storage::disk::{DiskError, RESTORE_DIRECTORY};
+use mako_raft::storage::disk::{logged_groups, DiskError, RealFiles, RESTORE_DIRECTORY};
 use mako_raft::storage::snapshot::SnapshotSurvey;
 use mako_raft::types::cluster::{ClusterEntry, Opening};
 use mako_raft::types::digest;
@@ -18,6 +18,7 @@ use mako_raft::types::snapshot::{GapSpan, Provenance};
 use raft::eraftpb::{Entry, EntryType};
 
 use crate::arguments::Log;
+use crate::backup::BackupSet;
 use crate::Unfinished;
 
 /// Read at once.
@@ -42,6 +43,9 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
             })
         }
         Log::Verify { directory } if !directory.is_dir() => Ok(crate::backup::verify(directory)?),
+        Log::Verify { directory } if has_only_backups(directory) => {
+            crate::backup::verify_sets(directory)
+        }
         Log::Verify { directory } if is_unfinished_restore(directory) => Err(format!(
             "{}: a restore is running or was interrupted, so the log is incomplete. Wait for it, \
              or remove the directory {RESTORE_DIRECTORY} and restore again.",
@@ -67,6 +71,12 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
             Ok(problem)
         }),
     }
+}
+
+/// A backup inside a data directory must not be verified in its place.
+fn has_only_backups(directory: &Path) -> bool {
+    let has_no_log = || logged_groups(&RealFiles, directory).is_ok_and(|groups| groups.is_empty());
+    !BackupSet::all_in(directory).is_empty() && has_no_log()
 }
 
 /// The part of a log that a restore has written so far looks intact. Only its place gives it away.

@@ -18,6 +18,7 @@ mod force_new_cluster;
 mod generate;
 mod log_files;
 mod member;
+mod operator;
 mod replicas;
 mod reported;
 mod shard_source;
@@ -89,7 +90,11 @@ impl From<String> for Unfinished {
 fn main() -> ExitCode {
     let level = env_logger::Env::default().default_filter_or("info");
     env_logger::Builder::from_env(level).format_target(false).format_timestamp(None).init();
-    let done = match Arguments::parse().command {
+    let Arguments { command, operator } = Arguments::parse();
+    if let Some(name) = operator {
+        operator::act_as(name);
+    }
+    let done = match command {
         Command::Status(wish) => status::run(&wish),
         Command::Init(arguments) => bootstrap::init(&arguments),
         Command::Resume(arguments) => bootstrap::resume(&arguments),

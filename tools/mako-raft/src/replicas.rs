@@ -15,10 +15,10 @@ use mako_raft::tls::StatusClient;
 use mako_raft::types::tls::StatusTls;
 
 use crate::arguments::Shard;
-use crate::ask::{self, Failure, Socket};
+use crate::ask::{self, Address, Failure, Socket};
 use crate::reported::Reported;
 use crate::status::printable;
-use crate::Unfinished;
+use crate::{operator, Unfinished};
 
 /// In the paths of `raft.tls`, this name selects the certificate for clients of the status port.
 pub const CLIENT_CERTIFICATE: &str = "client";
@@ -28,11 +28,13 @@ pub const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 /// If the first way to reach a replica has not answered by then, the next is tried as well.
 const HEAD_START: Duration = Duration::from_millis(500);
 
+type Https = Result<Option<Arc<StatusClient>>, String>;
+
 /// A shard as its files have it.
 #[derive(Clone)]
 pub struct Replicas {
     pub configuration: Arc<Configuration>,
-    https: Arc<OnceLock<Result<Option<StatusClient>, String>>>,
+    https: Arc<OnceLock<Https>>,
     /// The status of a process is accepted whatever its shard's fingerprint is.
     is_any_shard: bool,
 }
@@ -151,17 +153,25 @@ impl Replicas {
     }
 
     /// `None` if the status ports speak HTTP. Any certificate on this machine serves as the client's.
-    fn load_https(&self) -> Result<Option<StatusClient>, String> {
+    fn load_https(&self) -> Https {
+        if let Some(name) = operator::name() {
+            return operator::client(&self.configuration, name).map(|it| Some(Arc::new(it)));
+        }
         let mode = self.configuration.settings.tls.status;
         let processes = self.processes().iter().map(|process| process.name.as_str());
         let names = [CLIENT_CERTIFICATE].into_iter().chain(processes);
         let files = names.filter_map(|name| certificates::files(&self.configuration, name));
         let files = files.filter(|_| mode != StatusTls::Off);
-        let clients = files.map(|files| StatusClient::load(&files, mode == StatusTls::Mutual));
+        let clients =
+            files.map(|files| StatusClient::load(&files, mode == StatusTls::Mutual).map(Arc::new));
         clients
             .reduce(|first, next| first.or_else(|error| next.or(Err(error))))
             .transpose()
             .map_err(|error| error.to_string())
+    }
+
+    fn https(&self) -> Result<Option<Arc<StatusClient>>, Failure> {
+        self.https.get_or_init(|| self.load_https()).clone().map_err(Failure::Unreached)
     }
 
     fn status_at(
@@ -170,10 +180,9 @@ impl Replicas {
         address: (&str, u16),
         timeout: Duration,
     ) -> Result<Reported, Failure> {
-        let client = self.https.get_or_init(|| self.load_https()).as_ref();
-        let client = client.map_err(|why| Failure::Unreached(why.clone()))?;
+        let client = self.https()?;
         let subject = certificates::subject(&self.configuration, process);
-        let https = client.as_ref().map(|client| (client, &subject));
+        let https = client.as_deref().map(|client| (client, &subject));
         let identity = Identity::of(&self.configuration, process.id);
         let identity = if self.is_any_shard { identity.in_any_shard() } else { identity };
         ask::status_at(&identity, address, https, timeout)
@@ -205,7 +214,8 @@ impl Replicas {
         })
     }
 
-    /// The control socket of `process` on this machine, and the status that it shows there.
+    /// The control socket of `process` on this machine, and the status that it shows there. Here and
+    /// below, `--operator` takes the status ports on all machines instead.
     pub fn control_socket(&self, process: &Process) -> Result<(Socket, Reported), Unfinished> {
         self.find_socket(process, STATUS_TIMEOUT).map_err(|failure| match failure {
             Failure::WrongReplica(why) => Unfinished::Failed(format!("{why}.")),
@@ -252,16 +262,30 @@ impl Replicas {
         })
     }
 
+    fn command_addresses(&self, process: &Process) -> Result<Vec<Address>, Failure> {
+        if operator::name().is_none() {
+            let paths = location::candidates(&self.configuration_of(process), process.id);
+            return Ok(paths
+                .map_err(Failure::Unreached)?
+                .into_iter()
+                .map(Address::Control)
+                .collect());
+        }
+        let found = self.https()?.zip(self.status_port(process));
+        let (client, port) =
+            found.ok_or_else(|| Failure::Unreached("it has no status port".to_owned()))?;
+        let subject = certificates::subject(&self.configuration, process);
+        Ok(vec![Address::Remote { host: process.host_address(), port, client, subject }])
+    }
+
     fn find_socket(
         &self,
         process: &Process,
         timeout: Duration,
     ) -> Result<(Socket, Reported), Failure> {
-        let paths = location::candidates(&self.configuration_of(process), process.id)
-            .map_err(Failure::Unreached)?;
         let mut first_failure = None;
-        for path in paths {
-            let socket = Socket { path, replica: Identity::of(&self.configuration, process.id) };
+        for address in self.command_addresses(process)? {
+            let socket = Socket { address, replica: Identity::of(&self.configuration, process.id) };
             match ask::status_within(&socket, timeout) {
                 Ok(status) => return Ok((socket, status)),
                 Err(failure) => first_failure = first_failure.or(Some(failure)),
@@ -351,10 +375,8 @@ pub fn authority(status: &Report) -> (bool, Option<Version>, bool) {
 }
 
 fn not_here(subject: &str, reason: &str) -> Unfinished {
-    Unfinished::Failed(format!(
-        "{subject} commands on this machine: {reason}. Run this on a replica's machine, as root or as \
-         the user that the replica runs as. The replica logs the path of its control socket when it starts."
-    ))
+    let (reach, remedy) = (operator::reach(), operator::remedy());
+    Unfinished::Failed(format!("{subject} commands {reach}: {reason}. {remedy}"))
 }
 
 type Attempt<T> = Box<dyn FnOnce() -> Result<T, Failure> + Send>;

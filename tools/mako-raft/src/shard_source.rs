@@ -13,6 +13,16 @@ use crate::Unfinished;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
+const ONE_SHARD: &str = "-f: a cluster file must be the only file, and only init, status, check, \
+                         transfer, drain, backup, certs, accept-loss and config check take one; \
+                         give the files of one shard";
+
+/// For a command that needs the files of one shard. A mistake in the file is named first.
+pub fn refuse_cluster_file(file: &str) -> Unfinished {
+    Unfinished::Arguments(
+        ClusterFile::read(file).map_or_else(|it| it.to_string(), |_| ONE_SHARD.to_owned()),
+    )
+}
 
 /// Whether `path` stands for a replica, and not for a file.
 pub fn is_replica(path: &str) -> bool {
@@ -30,14 +40,11 @@ pub fn load(paths: &[String]) -> Result<Configuration, Unfinished> {
         [path] if !Path::new(path).exists() && !path.to_ascii_lowercase().ends_with("ml") => {
             return Err(Unfinished::Arguments(format!("-f: cannot find {path:?}")));
         }
+        [file] if ClusterFile::is_one(file) => return Err(refuse_cluster_file(file)),
         files
             if files.iter().any(|it| ClusterFile::is_one(it) && ClusterFile::read(it).is_ok()) =>
         {
-            return Err(Unfinished::Arguments(
-                "-f: a cluster file must be the only file, and only status, check, transfer, drain, \
-                 backup, certs, accept-loss and config check take one; give the files of one shard"
-                    .to_owned(),
-            ));
+            return Err(Unfinished::Arguments(ONE_SHARD.to_owned()));
         }
         files => config::load_shard(files, &|name| std::env::var_os(name)),
     };

@@ -2,21 +2,23 @@
 
 use std::io::Write;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mako_raft::backup::{self, DirectorySource, Output as _, RunningReplica, Source, Summary};
-use mako_raft::helper::status::human_age;
+use mako_raft::backup::{self, DirectorySource, Output as _, RunningReplica, Source};
+use mako_raft::helper::status::{human_age, human_size};
 use mako_raft::ids::LogIndex;
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 
-use super::describe;
-use super::streams::{is_standard, Output};
+use super::streams::{is_standard, Output, Progress};
+use super::{describe, Retained};
 use crate::arguments::{Backup, Shard};
 use crate::cluster::{self, Cluster};
 use crate::replicas::Replicas;
 use crate::snapshot::Target;
 use crate::Unfinished;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
     if let Some(cluster) = Cluster::named_by(&arguments.files)? {
@@ -25,14 +27,14 @@ pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
     if arguments.epoch.is_some() {
         return Err(Unfinished::Arguments("--epoch needs a cluster file".to_owned()));
     }
-    let mut output = Output::create(&arguments.output)?;
-    let (summary, note) = match &arguments.data_dir {
+    let mut output = Output::create(&arguments.output, Progress::shared("backing up", None))?;
+    let (description, note) = match &arguments.data_dir {
         Some(data_dir) => from_directory(data_dir, &mut output)?,
         None => from_replica(arguments, &mut output)?,
     };
     // This erases the progress line.
     drop(output);
-    let text = format!("Wrote a {}.\n{note}", describe(&summary));
+    let text = format!("Wrote a {description}.\n{note}");
     if is_standard(&arguments.output) {
         // The backup is complete whether or not anyone reads this.
         let _ = std::io::stderr().write_all(text.as_bytes());
@@ -41,7 +43,7 @@ pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
     Ok(text)
 }
 
-fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(Summary, String), Unfinished> {
+fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(String, String), Unfinished> {
     let mut source = open_directory(data_dir, None)?;
     let mut note = match source.undecided_entries() {
         0 => String::new(),
@@ -57,7 +59,7 @@ fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(Summary, Stri
     }
     let required = source.holdings().commit;
     let summary = backup::copy(&mut source, required, &mut *output).map_err(String::from)?;
-    commit(output).map(|()| (summary, note))
+    commit(output).map(|()| (describe(&summary), note))
 }
 
 fn commit(output: &mut Output) -> Result<(), Unfinished> {
@@ -71,7 +73,7 @@ fn open_directory(path: &Path, required: Option<LogIndex>) -> Result<DirectorySo
     DirectorySource::open(path, required, |text| crate::complain(&format!("warning: {text}")))
 }
 
-fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(Summary, String), Unfinished> {
+fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(String, String), Unfinished> {
     let replicas = &Replicas::of(&Shard { files: arguments.files.clone() })?;
     let target = &find_member(replicas, arguments.process.as_deref())?;
     let name = target.name();
@@ -81,17 +83,41 @@ fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(Summary, Str
              the cluster file"
         )));
     }
-    let remote = Remote { replicas, target, timeout: arguments.timeout };
-    let summary = backup::from_replica(&remote, &replicas.configuration.settings, output)
-        .map_err(|cause| format!("{name}: {}", String::from(cause)))?;
-    commit(output)?;
-    // This is only for the status, and an earlier release refuses it.
-    let _ = remote.fetch("done");
+    let description = if target.socket().is_remote() {
+        download(target, arguments.timeout, output).map_err(|cause| format!("{name}: {cause}"))?
+    } else {
+        let local = Local { replicas, target, timeout: arguments.timeout };
+        let summary = backup::from_replica(&local, &replicas.configuration.settings, output)
+            .map_err(|cause| format!("{name}: {}", String::from(cause)))?;
+        commit(output)?;
+        // This is only for the status, and an earlier release refuses it.
+        let _ = local.fetch("done");
+        describe(&summary)
+    };
     let note = match target.has_leader() {
         true => String::new(),
         false => format!("{name} knows no leader, so other replicas may have committed more.\n"),
     };
-    Ok((summary, note))
+    Ok((description, note))
+}
+
+/// The data directory is on another machine, so the replica writes the backup itself.
+fn download(target: &Target, timeout: Duration, output: &mut Output) -> Result<String, String> {
+    let (backup, deadline) = (Retained::begin(target.socket())?, Instant::now() + timeout);
+    let mut fetch = || loop {
+        match backup.known_length()? {
+            0 if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
+            0 => return Err("the backup was not written in time; raise --timeout".to_owned()),
+            length => {
+                output.set_length(length);
+                return backup.copy(length, output, "the backup").map(|()| length);
+            }
+        }
+    };
+    let length = fetch().inspect_err(|_| backup.cancel())?;
+    backup.release();
+    backup.confirm();
+    Ok(format!("backup of {}, with {}", target.name(), human_size(length)))
 }
 
 /// The named replica, or else any current member on this machine.
@@ -108,13 +134,13 @@ fn find_member(replicas: &Replicas, name: Option<&str>) -> Result<Target, Unfini
 }
 
 /// A replica behind its control socket.
-struct Remote<'a> {
+struct Local<'a> {
     replicas: &'a Replicas,
     target: &'a Target,
     timeout: Duration,
 }
 
-impl RunningReplica for Remote<'_> {
+impl RunningReplica for Local<'_> {
     fn fetch(&self, request: &str) -> Result<Bytes, String> {
         self.target.fetch(&format!("/backup/{request}"))
     }

@@ -138,7 +138,7 @@ impl Directory {
     fn restored_entries(&self) -> (u64, u64) {
         let (backup, place) = (self.back_up().unwrap(), tempfile::tempdir().unwrap());
         let path = disk::group_directory(place.path(), GroupId(0));
-        restore::write_log(Reader::new(&backup[..]).unwrap(), &path, options()).unwrap();
+        restore::write_log(Reader::new(&backup[..]).unwrap(), &path, options(), None).unwrap();
         crate::log_files::run(&Log::Verify { directory: path.clone() }).unwrap();
         let survey = Survey::of_log(&path).unwrap();
         (survey.first_index, survey.last_index)

@@ -2,10 +2,14 @@
 //!
 //! - `create.rs`: finds the replica or the directory to back up
 //! - `restore.rs`: from a backup to the data directory of a new shard's first replica
+//! - `retained.rs`: fetches a backup that a replica has written itself
+//! - `set.rs`: the directory with the backup of a cluster
 //! - `streams.rs`: files, standard input and output, and the progress line
 
 mod create;
 mod restore;
+mod retained;
+mod set;
 mod streams;
 
 #[cfg(test)]
@@ -13,20 +17,47 @@ mod directory_tests;
 
 use std::path::Path;
 
-use mako_raft::backup::{Reader, Summary};
+use mako_raft::backup::{joined_place, opening_in, Item, Reader, Summary};
 use mako_raft::helper::status::{human_age, human_size};
+use mako_raft::types::cluster::{Opening, Place};
 use mako_raft::types::snapshot::Provenance;
 
 pub use create::run as create;
 pub use restore::run as restore;
-pub use streams::{is_standard, Output};
+pub use retained::Retained;
+pub use set::{verify_all as verify_sets, BackupSet, Part};
+pub use streams::{is_standard, Output, Progress};
+
+/// What an intact backup contains.
+pub struct Contents {
+    pub description: String,
+    pub age_seconds: u64,
+    /// Its shard's place in a cluster.
+    pub place: Option<Place>,
+    /// The cluster epoch that its last entry opens.
+    pub opening: Option<Opening>,
+}
 
 /// Reads a whole backup, and describes it.
 pub fn verify(path: &Path) -> Result<String, String> {
+    Ok(examine(path)?.description)
+}
+
+fn examine(path: &Path) -> Result<Contents, String> {
     let damaged = |cause| format!("{}: {cause}", streams::input_name(path));
     let mut reader = Reader::new(streams::open(path, "verifying")?).map_err(damaged)?;
-    while reader.next_item().map_err(damaged)?.is_some() {}
-    Ok(format!("{}:\n  {}; intact\n", streams::input_name(path), describe(reader.summary())))
+    let snapshot = reader.summary().holdings.snapshot.as_ref();
+    let mut place = snapshot.and_then(|it| Some(it.start.timestamps.cluster()?.place.clone()));
+    let mut opening = None;
+    while let Some(item) = reader.next_item().map_err(damaged)? {
+        if let Item::Entries(entries) = item {
+            place = place.or_else(|| entries.iter().find_map(joined_place));
+            opening = entries.last().and_then(opening_in);
+        }
+    }
+    let summary = reader.summary();
+    let description = format!("{}:\n  {}; intact\n", streams::input_name(path), describe(summary));
+    Ok(Contents { description, age_seconds: summary.age_seconds(), place, opening })
 }
 
 fn describe(summary: &Summary) -> String {

@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use mako_raft::backup::{
-    check_restored_entry, joined_place, restored_log_start, sync_parent, Item, Reader, Summary,
+    check_restored_entry, joined_place, rename_cluster, restored_log_start, sync_parent, Item,
+    Reader, Summary,
 };
 use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::settings::BootstrapMode;
@@ -27,7 +28,7 @@ use mako_raft::types::payload::implied_level;
 use mako_raft::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, StoreTask};
 use raft::eraftpb::{Entry, HardState};
 
-use super::streams;
+use super::{streams, BackupSet};
 use crate::arguments::Restore;
 use crate::replicas::Replicas;
 use crate::Unfinished;
@@ -52,14 +53,11 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         ..DiskOptions::new(topology.names_fingerprint, process.id, group.id)
     };
     let cluster = ClusterFile::of(&replicas.configuration);
-    let cluster = cluster.map_err(|error| Unfinished::Arguments(error.to_string()))?;
+    let ours = cluster.map_err(|error| Unfinished::Arguments(error.to_string()))?.map(|it| it.1);
     check_empty(data_dir)?;
-    // A pipe can be read only once. If it turns out to be damaged, the staging directory goes.
-    if !streams::is_standard(&arguments.backup) && arguments.backup.is_file() {
-        super::verify(&arguments.backup)?;
-    }
-    let in_backup = |cause| format!("{}: {cause}", streams::input_name(&arguments.backup));
-    let reader = Reader::new(streams::open(&arguments.backup, "restoring")?).map_err(in_backup)?;
+    let backup = &verified_backup(arguments, ours.as_ref())?;
+    let in_backup = |cause| format!("{}: {cause}", streams::input_name(backup));
+    let reader = Reader::new(streams::open(backup, "restoring")?).map_err(in_backup)?;
     check_partitions(&reader.summary().holdings.partitions, &options).map_err(in_backup)?;
     let names = reader.summary().shard_name.as_ref().zip(settings.shard_name.as_ref());
     if let Some((theirs, ours)) = names.filter(|(theirs, ours)| theirs != ours && !arguments.rename)
@@ -71,8 +69,9 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         .into());
     }
     let staging = Staging::create(data_dir)?;
+    let cluster_name = ours.as_ref().map(|it| it.name.as_str());
     let Written { summary, place, level } =
-        write_log(reader, &staging.path(), options).map_err(in_backup)?;
+        write_log(reader, &staging.path(), options, cluster_name).map_err(in_backup)?;
     if level > settings.level_max {
         return Err(in_backup(format!(
             "its data needs level {}, but raft.level_max is {}; raise or remove that setting on \
@@ -81,9 +80,8 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         ))
         .into());
     }
-    if let Some((theirs, ours)) = place.zip(cluster).filter(|(theirs, (_, ours))| theirs != ours) {
-        let cause = format!("it is a backup of {theirs}, but the files describe {}", ours.1);
-        return Err(in_backup(cause).into());
+    if let Some((theirs, ours)) = place.zip(ours) {
+        check_place(&theirs, &ours, arguments.rename).map_err(in_backup)?;
     }
     staging.commit(&disk::group_directory(data_dir, group.id))?;
 
@@ -99,6 +97,35 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         );
     }
     Ok(text)
+}
+
+/// The file to restore. A pipe can be read only once, so it is verified while it is restored.
+fn verified_backup(arguments: &Restore, place: Option<&Place>) -> Result<PathBuf, Unfinished> {
+    let (path, wrong) = (&arguments.backup, |text: &str| Unfinished::Arguments(text.to_owned()));
+    if !streams::is_standard(path) && path.is_dir() {
+        let set = BackupSet::choose(path, arguments.epoch)?;
+        let place =
+            place.ok_or_else(|| wrong("the backup of a cluster needs files with raft.cluster"))?;
+        return Ok(set.verified_part(place.shard.into())?);
+    }
+    if arguments.epoch.is_some() {
+        return Err(wrong("--epoch needs the directory with the backups of a cluster"));
+    }
+    if !streams::is_standard(path) && path.is_file() {
+        super::verify(path)?;
+    }
+    Ok(path.clone())
+}
+
+fn check_place(theirs: &Place, ours: &Place, may_rename: bool) -> Result<(), String> {
+    let difference = format!("it is a backup of {theirs}, but the files describe {ours}");
+    if (theirs.shard, theirs.shards) != (ours.shard, ours.shards) {
+        Err(difference)
+    } else if theirs.name != ours.name && !may_rename {
+        Err(format!("{difference}; if that is intended, add --rename. Nothing was changed"))
+    } else {
+        Ok(())
+    }
 }
 
 /// The shard as the restored replica will see it, which ignores the tables of replicas in memory.
@@ -119,6 +146,9 @@ fn load(arguments: &Restore) -> Result<Replicas, Unfinished> {
     if files.iter().any(|file| crate::shard_source::is_replica(file)) {
         let text = "a restore creates a new shard; give each of its members with --member";
         return Err(Unfinished::Arguments(text.to_owned()));
+    }
+    if let ([file], true) = (&files[..], files.iter().all(|it| ClusterFile::is_one(it))) {
+        return Err(crate::shard_source::refuse_cluster_file(file));
     }
     let configuration = config::load_shard(files, &environment).map_err(invalid)?;
     let layout = config::members::written_in(files).map_err(invalid)?.layout();
@@ -244,20 +274,28 @@ pub(super) struct Written {
     level: Level,
 }
 
+/// If the shard belongs to a cluster, that gets `cluster_name`.
 pub(super) fn write_log(
     mut reader: Reader<impl Read>,
     directory: &Path,
     options: DiskOptions,
+    cluster_name: Option<&str>,
 ) -> Result<Written, String> {
     let (mut seed, mut place) = (Seed::create(directory, options)?, None);
-    if let Some(manifest) = &reader.summary().holdings.snapshot {
+    if let Some(mut manifest) = reader.summary().holdings.snapshot.clone() {
         place = manifest.start.timestamps.cluster().map(|it| it.place.clone());
-        seed.begin_snapshot(manifest)?;
+        if let Some(name) = cluster_name {
+            manifest.start.timestamps.rename_cluster(name);
+        }
+        seed.begin_snapshot(&manifest)?;
     }
     while let Some(item) = reader.next_item()? {
         match item {
-            Item::Entries(entries) => {
+            Item::Entries(mut entries) => {
                 place = place.or_else(|| entries.iter().find_map(joined_place));
+                if let Some(name) = cluster_name {
+                    entries.iter_mut().for_each(|it| rename_cluster(it, name));
+                }
                 seed.append(entries)?;
             }
             Item::Piece(partition, bytes) => seed.store.append(JOB, partition, &bytes)?,

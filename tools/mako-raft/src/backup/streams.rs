@@ -4,12 +4,14 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use mako_raft::backup::{self, BackupFile, Stream};
 use mako_raft::helper::status::human_size;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+const BAR_WIDTH: usize = 30;
 
 /// `-` stands for standard input or output.
 pub fn is_standard(path: &Path) -> bool {
@@ -24,7 +26,7 @@ pub fn input_name(path: &Path) -> String {
 }
 
 /// A line on standard error that is rewritten, and erased at the end.
-struct Progress {
+pub struct Progress {
     activity: &'static str,
     bytes: u64,
     total_bytes: Option<u64>,
@@ -42,14 +44,24 @@ impl Progress {
         }
     }
 
+    /// For one or several outputs.
+    pub fn shared(activity: &'static str, total_bytes: Option<u64>) -> Arc<Mutex<Self>> {
+        Arc::new(Mutex::new(Self::new(activity, total_bytes)))
+    }
+
+    fn line(&self) -> String {
+        let (activity, bytes) = (self.activity, human_size(self.bytes));
+        let Some(total) = self.total_bytes else { return format!("{activity}: {bytes}") };
+        let bar = "#".repeat((self.bytes.min(total) * BAR_WIDTH as u64 / total.max(1)) as usize);
+        format!("{activity}: {bytes} of {} [{bar:BAR_WIDTH$}]", human_size(total))
+    }
+
     fn add(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
         if let Some(next_at) = self.next_at.as_mut().filter(|at| **at <= Instant::now()) {
             *next_at = Instant::now() + PROGRESS_INTERVAL;
-            let total = self.total_bytes.map(|total| format!(" of {}", human_size(total)));
-            let (bytes, total) = (human_size(self.bytes), total.unwrap_or_default());
             // A terminal that has gone away is no reason to stop.
-            let _ = write!(io::stderr(), "\r{}: {bytes}{total}\x1b[K", self.activity);
+            let _ = write!(io::stderr(), "\r{}\x1b[K", self.line());
         }
     }
 }
@@ -84,11 +96,11 @@ impl Read for Input {
 /// A file or standard output.
 pub struct Output {
     inner: Box<dyn backup::Output>,
-    progress: Progress,
+    progress: Arc<Mutex<Progress>>,
 }
 
 impl Output {
-    pub fn create(path: &Path) -> Result<Self, String> {
+    pub fn create(path: &Path, progress: Arc<Mutex<Progress>>) -> Result<Self, String> {
         let inner: Box<dyn backup::Output> = if !is_standard(path) {
             Box::new(BackupFile::create(path, mako_raft::termination::remove_on_termination)?)
         } else if io::stdout().is_terminal() {
@@ -97,7 +109,15 @@ impl Output {
             let failed = |error| format!("cannot use standard output: {error}");
             Box::new(Stream(File::from(io::stdout().as_fd().try_clone_to_owned().map_err(failed)?)))
         };
-        Ok(Self { inner, progress: Progress::new("backing up", None) })
+        Ok(Self { inner, progress })
+    }
+
+    pub fn set_length(&self, bytes: u64) {
+        self.progress().total_bytes = Some(bytes);
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().expect("a panic ends the command")
     }
 }
 
@@ -107,7 +127,7 @@ impl backup::Output for Output {
     }
 
     fn restart(&mut self) -> io::Result<()> {
-        self.progress.bytes = 0;
+        self.progress().bytes = 0;
         self.inner.restart()
     }
 
@@ -118,7 +138,7 @@ impl backup::Output for Output {
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.inner.write(bytes).inspect(|count| self.progress.add(*count))
+        self.inner.write(bytes).inspect(|count| self.progress().add(*count))
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -2,6 +2,7 @@
 
 mod directory;
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -12,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use mako_raft::config::topology::Process;
 use mako_raft::shard::certificates;
 use mako_raft::tls::check_certificate;
-use mako_raft::types::tls::{Subject, PROCESS_PLACEHOLDER};
+use mako_raft::types::tls::{Subject, OPERATOR_URI_PREFIX, PROCESS_PLACEHOLDER};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
@@ -20,7 +21,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 use crate::arguments::Certs;
 use crate::cluster::Cluster;
 use crate::replicas::{Replicas, CLIENT_CERTIFICATE};
-use crate::Unfinished;
+use crate::{operator, Unfinished};
 use directory::Owner;
 
 const CA: &str = "ca";
@@ -66,7 +67,7 @@ impl Pair {
 struct Wanted {
     pair: Pair,
     parameters: CertificateParams,
-    /// `None` for the status client.
+    /// `None` for the status client and the operators.
     subject: Option<Subject>,
 }
 
@@ -143,6 +144,18 @@ fn issue(replicas: &Replicas, directory: &Path, days: u32) -> Result<String, Unf
     }
     let pair = Pair::new(directory, CLIENT_CERTIFICATE);
     wanted.push(Wanted { pair, parameters: client(days), subject: None });
+    let listed = replicas.configuration.settings.operators.iter().map(String::as_str);
+    for name in listed.chain(operator::name()).collect::<BTreeSet<_>>() {
+        let stem = operator::file_stem(name);
+        if replicas.process(&stem).is_ok() {
+            return Err(format!(
+                "the operator {name} would share its files with the process {stem}"
+            )
+            .into());
+        }
+        let pair = Pair::new(directory, &stem);
+        wanted.push(Wanted { pair, parameters: operator(name, days)?, subject: None });
+    }
 
     let (mut text, mut missing) = (String::new(), Vec::new());
     for Wanted { pair, parameters, .. } in &wanted {
@@ -245,6 +258,14 @@ fn client(days: u32) -> CertificateParams {
     parameters.extended_key_usages = vec![ClientAuth];
     parameters.use_authority_key_identifier_extension = true;
     parameters
+}
+
+fn operator(name: &str, days: u32) -> Result<CertificateParams, String> {
+    let mut parameters = client(days);
+    parameters.distinguished_name.push(DnType::CommonName, name);
+    let uri = format!("{OPERATOR_URI_PREFIX}{name}");
+    parameters.subject_alt_names = vec![SanType::URI(uri.try_into().map_err(failed)?)];
+    Ok(parameters)
 }
 
 /// Valid for this process alone. The host is there for HTTPS clients.

@@ -9,7 +9,7 @@ use crate::{ask, Unfinished};
 
 pub fn run(arguments: &AcceptLoss) -> Result<String, Unfinished> {
     let cluster = Cluster::read(&arguments.file)?;
-    let (socket, status) = cluster.local_leader()?;
+    let (socket, status) = cluster.any_leader()?;
     let halt = status.cluster.as_ref().filter(|it| it.state == ClusterState::Halted);
     let Some(problem) = halt.and_then(|it| it.problem.as_deref()) else {
         return Err("The cluster is not halted, so there is no loss to accept.".to_owned().into());

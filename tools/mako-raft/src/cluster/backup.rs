@@ -1,21 +1,25 @@
 //! A backup of a cluster: one file for each shard, and all of them end where one epoch opens.
 //!
-//! Each shard's leader writes its part and retains it. This command begins that, and fetches the
-//! parts that are on this machine.
+//! Each shard's leader writes its part and retains it. This command begins that, fetches the parts
+//! that it can reach, and writes the manifest once the directory has them all.
 
-use std::io::Write as _;
-use std::path::Path;
 use std::time::Instant;
 
 use bytes::Buf as _;
-use mako_raft::backup::Output as _;
+use mako_raft::types::cluster::Place;
 
-use super::{worst, Cluster, POLL_INTERVAL};
+use super::{in_parallel, worst, Cluster, POLL_INTERVAL};
 use crate::arguments::Backup;
 use crate::ask::{self, Socket};
-use crate::backup::{is_standard, verify, Output};
+use crate::backup::{is_standard, BackupSet, Output, Part, Progress, Retained};
 use crate::replicas::Replicas;
-use crate::Unfinished;
+use crate::{operator, Unfinished};
+
+/// Parts that are gathered later than this do not count as a fresh backup. Leaders keep them an hour.
+const FRESH_SECONDS: u64 = 2 * 3_600;
+
+/// A part on a replica, and its length.
+type Found<'a> = Option<(Retained<'a>, u64)>;
 
 pub fn run(cluster: &Cluster, arguments: &Backup) -> Result<String, Unfinished> {
     let directory = &arguments.output;
@@ -26,116 +30,163 @@ pub fn run(cluster: &Cluster, arguments: &Backup) -> Result<String, Unfinished> 
     }
     std::fs::create_dir_all(directory)
         .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
-    let epoch = match arguments.epoch {
-        Some(epoch) => epoch,
-        None => begin(cluster)?,
+    let sockets = all(cluster.each(|number, shard| reachable_sockets(cluster, number, shard)))?;
+    let (epoch, is_new) = match arguments.epoch {
+        Some(epoch) => (epoch, false),
+        None => (begin(cluster)?, true),
     };
-    let command =
-        format!("mako-raft backup -f {} --epoch {epoch} -o {}", cluster.file, directory.display());
-    let deadline = Instant::now() + arguments.timeout;
-    let written = cluster.each(|number, shard| {
-        let path = directory.join(format!("epoch{epoch}-shard{number}.backup"));
-        let sockets = local_sockets(cluster, number, shard)?;
-        match find_part(&sockets, epoch, deadline, &command)? {
-            Some((socket, bytes)) => fetch_part(socket, epoch, bytes, &path).map(Some),
-            // An earlier run of the command may have fetched it.
-            None if path.exists() && arguments.epoch.is_some() => Ok(Some(verify(&path)?)),
-            None => Ok(None),
-        }
-    });
-    let texts: Vec<&str> = written.iter().flatten().flatten().map(String::as_str).collect();
-    crate::print(&texts.concat());
-    let missing = written.iter().enumerate().filter(|(_, it)| matches!(it, Ok(None)));
-    let missing = missing.map(|(number, _)| number.to_string()).collect::<Vec<_>>();
-    if missing.len() == written.len() {
+    let everywhere: Vec<_> =
+        sockets.iter().flatten().map(|it| Retained::of_epoch(it, epoch)).collect();
+    let cancel = |problem: Unfinished| {
+        in_parallel(&everywhere, |_, it| it.cancel());
+        problem.saying(format!("{}\nThe backup was cancelled.", problem.text()))
+    };
+    let (set, deadline) = (BackupSet::new(directory, epoch), Instant::now() + arguments.timeout);
+    let found = all(cluster.each(|number, _| find_part(&sockets[number], epoch, deadline)))
+        .map_err(cancel)?;
+    // With --epoch, the operator can correct the directory and repeat the command.
+    let parts =
+        store_parts(&set, &found, is_new).map_err(|it| if is_new { cancel(it) } else { it })?;
+
+    let stored: Vec<&Part> = parts.iter().flatten().collect();
+    let Some(first) = stored.first() else {
         return Err(Unfinished::Failed(format!(
-            "No replica on this machine has a backup of epoch {epoch}. Each shard's leader keeps its \
-             part for an hour, or until it is fetched."
+            "No replica that accepts commands {} has a backup of epoch {epoch}. Each shard's leader \
+             keeps its part for an hour, or until it is fetched.",
+            operator::reach()
         )));
+    };
+    crate::print(&stored.iter().map(|it| it.contents.description.as_str()).collect::<String>());
+    stored.iter().try_for_each(|it| it.check_match(&first.manifest, first.path()))?;
+    let is_of_cluster =
+        |it: &Place| (&it.name, usize::from(it.shards)) == (&cluster.name, parts.len());
+    if let Some(place) = first.contents.place.as_ref().filter(|it| !is_of_cluster(it)) {
+        return Err(format!("{} is a backup of {place}.", first.path().display()).into());
     }
-    let advice = format!(
-        "The backup is not complete. The parts of these shards are not on this machine: {}.\n\
-         Within an hour, run this on the machines of their leaders, and gather all files in one \
-         directory:\n  {command}\nA part that is on none of them is lost; begin a new backup then.",
-        missing.join(", ")
-    );
-    match worst(&written) {
-        Ok(()) if missing.is_empty() => {
-            Ok(format!("The backup of the cluster at epoch {epoch} is complete.\n"))
-        }
-        Ok(()) => Err(Unfinished::NotYet(advice)),
-        Err(problem) if missing.is_empty() => Err(problem),
-        Err(problem) => Err(problem.saying(format!("{}\n{advice}", problem.text()))),
+    if stored.len() < parts.len() {
+        return Err(incomplete(cluster, arguments, epoch, &parts));
     }
+    if set.write_manifest(first)? && first.contents.age_seconds < FRESH_SECONDS {
+        in_parallel(&everywhere, |_, it| it.confirm());
+    }
+    Ok(format!("The backup of the cluster at epoch {epoch} is complete.\n"))
+}
+
+fn all<T>(results: Vec<Result<T, Unfinished>>) -> Result<Vec<T>, Unfinished> {
+    worst(&results)?;
+    results.into_iter().collect()
 }
 
 /// Returns the epoch of the backup.
 fn begin(cluster: &Cluster) -> Result<u64, Unfinished> {
-    let (socket, _) = cluster.local_leader()?;
+    let (socket, _) = cluster.any_leader()?;
     let mut answer = ask::fetch(&socket, "/cluster/backup")
         .map_err(|why| format!("No backup was begun: {why}. See mako-raft status."))?;
     Ok(answer.try_get_u64_le().map_err(|error| error.to_string())?)
 }
 
-fn local_sockets(
+fn reachable_sockets(
     cluster: &Cluster,
     number: usize,
     shard: &Replicas,
 ) -> Result<Vec<Socket>, Unfinished> {
-    let Ok((_, status)) = shard.any_control_socket() else { return Ok(Vec::new()) };
+    let (_, status) = match shard.any_control_socket() {
+        Err(_) if operator::name().is_none() => return Ok(Vec::new()),
+        found => found?,
+    };
     cluster.difference(number, &status).map_or(Ok(()), Err)?;
     let shard = shard.updated_by(&status);
-    Ok(shard.processes().iter().filter_map(|it| Some(shard.control_socket(it).ok()?.0)).collect())
+    let found = in_parallel(shard.processes(), |_, it| shard.control_socket(it));
+    Ok(found.into_iter().flatten().map(|(socket, _)| socket).collect())
 }
 
-/// Waits until one of these replicas has written the part, and returns it with the length.
-fn find_part<'a>(
-    sockets: &'a [Socket],
-    epoch: u64,
-    deadline: Instant,
-    command: &str,
-) -> Result<Option<(&'a Socket, u64)>, Unfinished> {
+/// Waits until one of these replicas has written the part.
+fn find_part(sockets: &[Socket], epoch: u64, deadline: Instant) -> Result<Found<'_>, Unfinished> {
+    let mut candidates: Vec<&Socket> = sockets.iter().collect();
     loop {
-        let mut is_pending = false;
-        for socket in sockets {
+        for socket in std::mem::take(&mut candidates) {
             // The request may not have reached a leader that is still in the epoch before.
             let status = ask::status_over(socket)?;
             let may_begin = status.is_leader()
                 && status.cluster.as_ref().is_some_and(|it| it.epoch + 1 == epoch);
-            match ask::fetch(socket, &format!("/cluster/backup/{epoch}"))?.try_get_u64_le() {
-                Ok(bytes @ 1..) => return Ok(Some((socket, bytes))),
-                answer => is_pending |= answer.is_ok() || may_begin,
+            let part = Retained::of_epoch(socket, epoch);
+            match part.length()? {
+                Some(length @ 1..) => return Ok(Some((part, length))),
+                length => candidates.extend((length.is_some() || may_begin).then_some(socket)),
             }
         }
-        if !is_pending {
+        if candidates.is_empty() {
             return Ok(None);
         }
         if Instant::now() >= deadline {
-            return Err(Unfinished::NotYet(format!(
-                "Its part is not written yet. Continue with: {command}"
-            )));
+            let text =
+                "Its part was not written in time. Repeat the command with a longer --timeout.";
+            return Err(Unfinished::NotYet(text.to_owned()));
         }
         std::thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// The replica drops the part only once the file is stored and has been read again.
-fn fetch_part(socket: &Socket, epoch: u64, bytes: u64, path: &Path) -> Result<String, Unfinished> {
-    let (mut output, mut offset) = (Output::create(path)?, 0);
-    let unwritable = |error| format!("cannot write {}: {error}", path.display());
-    while offset < bytes {
-        let piece = ask::fetch(socket, &format!("/cluster/backup/{epoch}/{offset}"))?;
-        if piece.is_empty() {
-            return Err("Its part has expired, or a newer backup has replaced it."
-                .to_owned()
-                .into());
-        }
-        output.write_all(&piece).map_err(unwritable)?;
-        offset += piece.len() as u64;
+/// A replica drops its part only once the file is stored and has been read again. Unless the backup
+/// `is_new`, an earlier run of the command may have stored other parts.
+fn store_parts(
+    set: &BackupSet,
+    found: &[Found],
+    is_new: bool,
+) -> Result<Vec<Option<Part>>, Unfinished> {
+    let progress = Progress::shared("fetching", Some(found.iter().flatten().map(|it| it.1).sum()));
+    all(in_parallel(found, |number, found| {
+        let (Some((part, length)), path) = (found, set.part_path(number)) else { return Ok(()) };
+        let mut output = Output::create(&path, progress.clone())?;
+        Ok(part.copy(*length, &mut output, &path.display().to_string())?)
+    }))?;
+    drop(progress);
+    let read = |(number, found): (usize, &Found)| match found {
+        Some((part, _)) => Ok(Some(set.read_part(number).inspect(|_| part.release())?)),
+        None if !is_new && set.part_path(number).exists() => Ok(Some(set.read_part(number)?)),
+        None => Ok(None),
+    };
+    all(found.iter().enumerate().map(read).collect())
+}
+
+fn incomplete(
+    cluster: &Cluster,
+    arguments: &Backup,
+    epoch: u64,
+    parts: &[Option<Part>],
+) -> Unfinished {
+    let missing = parts.iter().enumerate().filter(|(_, it)| it.is_none());
+    let missing: Vec<String> = missing.map(|(number, _)| number.to_string()).collect();
+    Unfinished::NotYet(format!(
+        "The backup is not complete. The parts of these shards are not on this machine: {}.\n\
+         Within an hour, run this on the machines of their leaders:\n  mako-raft backup -f {} \
+         --epoch {epoch} -o {}\nThen gather all files in one directory on a replica's machine, and \
+         run it there once more. A part that is on none of the machines is lost; begin a new backup \
+         then.",
+        missing.join(", "),
+        shell_word(&cluster.file),
+        shell_word(&arguments.output.to_string_lossy())
+    ))
+}
+
+fn shell_word(path: &str) -> String {
+    let path = if path.starts_with('-') { format!("./{path}") } else { path.to_owned() };
+    if path.bytes().all(|it| it.is_ascii_alphanumeric() || b"/._-".contains(&it)) {
+        return path;
     }
-    output.commit().map_err(unwritable)?;
-    let description = verify(path)?;
-    // If this fails, the part expires.
-    let _ = ask::fetch(socket, &format!("/cluster/backup/{epoch}/end"));
-    Ok(description)
+    format!("'{}'", path.replace('\'', r"'\''"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::shell_word;
+
+    #[test]
+    fn a_shell_reads_a_printed_path_as_one_word() {
+        for path in ["plain/a.yml", "my backups", "it's $HOME; *", "~"] {
+            let line = format!("printf '[%s]' {}", shell_word(path));
+            let output = std::process::Command::new("sh").args(["-c", &line]).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout), format!("[{path}]"));
+        }
+    }
 }

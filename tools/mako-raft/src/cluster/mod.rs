@@ -16,7 +16,7 @@ use crate::ask::Socket;
 use crate::replicas::{Replicas, STATUS_TIMEOUT};
 use crate::reported::Reported;
 use crate::status::{self, printable};
-use crate::Unfinished;
+use crate::{operator, Unfinished};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A replica that is down must not use up the whole wait for the cluster.
@@ -70,8 +70,8 @@ impl Cluster {
         })
     }
 
-    /// The control socket of any shard's leader on this machine, and its status.
-    fn local_leader(&self) -> Result<(Socket, Reported), Unfinished> {
+    /// Any shard's leader that accepts commands, and its status.
+    fn any_leader(&self) -> Result<(Socket, Reported), Unfinished> {
         let leads = |it: &Report| it.role() == Some(Role::Leader) && it.cluster.is_some();
         let find = |number, shard: &Replicas| {
             let shard = shard.updated_by(&shard.any_control_socket().ok()?.1);
@@ -80,9 +80,11 @@ impl Cluster {
         };
         let found = self.each(find).into_iter().flatten().next();
         Ok(found.ok_or_else(|| {
-            "No leader accepts commands on this machine. Run this on a leader's machine, as root or \
-             as the user that the replica runs as; mako-raft status names the leaders."
-                .to_owned()
+            format!(
+                "No leader accepts commands {}; mako-raft status names the leaders. {}",
+                operator::reach(),
+                operator::remedy()
+            )
         })??)
     }
 
