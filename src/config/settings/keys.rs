@@ -258,7 +258,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "spill_bytes",
         default: "16 GiB",
-        about: "The limit for the entries in `spill_dir`. 0 turns spilling off: snapshots are then kept in memory, and the entries \
+        about: "The limit for the entries and backups in `spill_dir`. 0 turns spilling off: snapshots are then kept in memory, and the entries \
                 that arrive during a save or a load must fit in `log_memory_bytes`.",
         kind: Kind::Size { min: 0, max: TIB, field: |settings| &mut settings.spill_bytes },
     },
