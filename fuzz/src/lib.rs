@@ -3,6 +3,7 @@
 
 pub mod arguments;
 pub mod c_abi;
+pub mod cluster;
 pub mod compressed;
 pub mod disk;
 pub mod frame;
@@ -28,6 +29,7 @@ pub type Target = fn(&[u8]);
 pub const TARGETS: &[(&str, Target)] = &[
     ("arguments", arguments::run),
     ("c_abi", c_abi::run),
+    ("cluster", cluster::run),
     ("compressed", compressed::run),
     ("disk", disk::run),
     ("frame", frame::run),

@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use mako_raft::config::Builder;
-use mako_raft::{Cluster, Error, Execution, ExecutionStart, Host, HostError, Log, Shard};
+use mako_raft::{
+    Channel, ChannelError, Cluster, Error, Execution, ExecutionStart, Host, HostError, Log, Shard,
+};
 use parking_lot::Mutex;
 
 use crate::fixture::{eventually, shut_down, Layout, Lists};
@@ -25,6 +28,7 @@ impl Host for Numbers {
     }
 
     fn join_cluster(&self, cluster: Cluster) -> Result<(), HostError> {
+        cluster.set_accepts_channels(true);
         self.cluster.set(cluster).map_err(|_| "it has joined twice".into())
     }
 
@@ -119,6 +123,68 @@ fn a_transaction_is_acknowledged_once_every_shard_has_passed_it_and_undone_other
     assert!(dropped.wait_timeout(SOON).is_err());
     assert_eq!(*hosts[0].all.lock(), [10].into());
     assert_eq!(shards[0].report().cluster.unwrap().epoch, 2);
+    shut_down(&shards);
+}
+
+/// Two shards in epoch 1.
+fn running_pair(layout: &Layout) -> ([Shard; 2], [Cluster; 2], [Arc<Numbers>; 2]) {
+    let hosts = [(); 2].map(|()| Arc::<Numbers>::default());
+    let start = |it| Shard::start(builder(layout, it).build().unwrap(), hosts[it].clone()).unwrap();
+    let shards = [0, 1].map(start);
+    hosts.iter().for_each(|it| _ = await_epoch(it, 1));
+    let clusters = shards.each_ref().map(|it| it.cluster().unwrap().clone());
+    (shards, clusters, hosts)
+}
+
+#[test]
+fn a_channel_carries_whole_messages_of_any_allowed_length() {
+    let layout = Layout::new();
+    let (shards, [near, far], _) = running_pair(&layout);
+    for shard in [0, 2] {
+        assert!(matches!(near.open_channel(shard, 1, 0), Err(ChannelError::Invalid(_))));
+    }
+    let caller = near.open_channel(1, 1, 7).unwrap();
+    let echo = std::thread::spawn(move || {
+        let helper = far.accept_channel().unwrap();
+        assert_eq!((helper.shard(), helper.epoch(), helper.tag()), (0, 1, 7));
+        while let Ok(call) = helper.next_call() {
+            helper.send(&call, SOON).unwrap();
+        }
+        assert!(far.accept_channel().is_none());
+    });
+    let bytes: Vec<u8> = (0..=Channel::MESSAGE_BYTES_MAX).map(|it| (it % 251) as u8).collect();
+    assert!(matches!(caller.send(&bytes, SOON), Err(ChannelError::Invalid(_))));
+    for length in [100_000, 0, 1, (16 << 10) - 8, Channel::MESSAGE_BYTES_MAX, 5] {
+        caller.send(&bytes[..length], SOON).unwrap();
+        assert!(caller.receive(Duration::MAX).unwrap() == bytes[..length], "{length}");
+        assert_eq!(caller.receive(Duration::ZERO), Err(ChannelError::TimedOut));
+    }
+    shut_down(&shards);
+    echo.join().unwrap();
+}
+
+#[test]
+fn a_channel_wakes_its_thread_when_the_epoch_ends_and_closes_once_all_shards_have_left() {
+    let layout = Layout::new();
+    let (shards, [near, far], hosts) = running_pair(&layout);
+    let (caller, helper) = (near.open_channel(1, 1, 0).unwrap(), far.accept_channel().unwrap());
+    // The stop callback waits for this lock, so that shard cannot leave the epoch.
+    let stop = hosts[1].executing.lock();
+    std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| helper.receive(SOON));
+        far.call_failed(1);
+        assert_eq!(waiting.join().unwrap(), Err(ChannelError::EpochEnded));
+    });
+    caller.send(b"late", SOON).unwrap();
+    assert_eq!(helper.next_call().unwrap(), b"late");
+    drop(stop);
+    assert_eq!(helper.next_call(), Err(ChannelError::Closed));
+    await_epoch(&hosts[0], 2);
+    assert_eq!(near.open_channel(1, 1, 0).unwrap_err(), ChannelError::EpochEnded);
+
+    far.set_accepts_channels(false);
+    let refusal = near.open_channel(1, 2, 0).unwrap().receive(SOON).unwrap_err();
+    assert!(refusal.to_string().contains("the host accepts no channels"), "{refusal}");
     shut_down(&shards);
 }
 

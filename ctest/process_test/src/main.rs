@@ -50,7 +50,7 @@ Usage: process-test list
        process-test cluster disk|memory SHARDS MINUTES SEED
        process-test cluster-figures
        process-test broken-links forward|backward|both
-       process-test history PROGRAM MAKO_SHARD_CONFIG FAULTS SEED [FAULT...]
+       process-test history PROGRAM MAKO_SHARD_CONFIG FAULTS SEED [--tls] [FAULT...]
        process-test slow-scan
        process-test upgrade disk|memory OLD_HOST OLD_LEVEL
        process-test disk MINUTES MEGABYTES SEED

@@ -2,7 +2,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
-use std::ops::{Deref, DerefMut};
+use std::ops::{Deref, DerefMut, Range};
 use std::process::Output;
 
 use mako_raft::shard::report::ClusterReport;
@@ -24,9 +24,14 @@ pub fn plan(plan: Plan) -> Plan {
 impl Shards {
     /// Writes the files, and starts nothing.
     pub fn create(plan: &Plan, count: u16) -> Self {
-        let shards: Vec<_> = (0..count).map(|it| plan.clone().in_cluster(it).create()).collect();
+        Self::create_beside(plan, 0..count, "bank")
+    }
+
+    /// The same for a further cluster, with the ports that shards of these numbers would have.
+    pub fn create_beside(plan: &Plan, numbers: Range<u16>, name: &str) -> Self {
+        let shards: Vec<_> = numbers.map(|it| plan.clone().in_cluster(it).create()).collect();
         let files = shards.iter().map(|it| format!("    - {}\n", it.path("shard.yml").display()));
-        let text = format!("cluster:\n  name: bank\n  shards:\n{}", files.collect::<String>());
+        let text = format!("cluster:\n  name: {name}\n  shards:\n{}", files.collect::<String>());
         for shard in &shards {
             fs::write(shard.path("cluster.yml"), &text).unwrap();
             // One command reaches the replicas of all shards.
@@ -40,6 +45,14 @@ impl Shards {
             .unwrap();
         }
         Self { shards, plan: plan.clone() }
+    }
+
+    /// Continues the `raft` section in the file of each shard.
+    pub fn append_settings(&self, lines: impl Fn(usize) -> String) {
+        for (number, shard) in self.iter().enumerate() {
+            let mut file = OpenOptions::new().append(true).open(shard.path("shard.yml")).unwrap();
+            file.write_all(lines(number).as_bytes()).unwrap();
+        }
     }
 
     pub fn start(plan: &Plan, count: u16) -> Self {

@@ -21,6 +21,7 @@ inline std::string encode_log(const std::vector<Transfer>& transfers, size_t lea
   for (const Transfer& transfer : transfers) {
     log.append(reinterpret_cast<const char*>(&transfer), sizeof transfer);
   }
+  if (log.size() < least_bytes) log += "PADDING";  // For the tests that capture packets.
   log.resize(std::max(log.size(), least_bytes));
   return log;
 }

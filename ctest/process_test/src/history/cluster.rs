@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 use std::fs;
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
@@ -43,6 +43,7 @@ pub struct Cluster {
     directory: Scratch,
     program: PathBuf,
     proxy: Proxy,
+    ports: BTreeMap<Process, u16>,
     origin_ns: u64,
     incarnations: u32,
     /// The process of each shard that has served last.
@@ -62,15 +63,14 @@ fn hidden_address() -> Ipv4Addr {
     topology::loopback(10)
 }
 
-impl Process {
-    fn port(self) -> u16 {
-        (17_101 + 100 * self.replica + 1_000 * self.shard) as u16
-    }
-}
-
 impl Cluster {
     /// `mako_config` is the text of Mako's file, with two shards.
-    pub fn start(program: &Path, mako_config: &str, variables: &[(&'static str, &str)]) -> Self {
+    pub fn start(
+        program: &Path,
+        mako_config: &str,
+        variables: &[(&'static str, &str)],
+        has_tls: bool,
+    ) -> Self {
         let mut shards = SHARDS.map(|_| Terminals::create());
         let files = shards.each_ref().map(|it| it.path("shard.yml"));
         for (number, shard) in shards.iter_mut().enumerate() {
@@ -98,17 +98,44 @@ impl Cluster {
             directory: Scratch::create(),
             program: program.to_owned(),
             proxy: Proxy::default(),
+            ports: BTreeMap::new(),
             origin_ns: now_ns(),
             incarnations: 0,
             leaders: [0; 2],
         };
+        if has_tls {
+            cluster.set_up_tls();
+        }
         for process in processes() {
             cluster.launch(process);
-            let [public, hidden] =
-                [topology::loopback(1), hidden_address()].map(|it| (it, process.port()).into());
-            cluster.proxy.add_route(public, hidden);
+            cluster.route(process, (17_101 + 100 * process.replica + 1_000 * process.shard) as u16);
         }
         cluster
+    }
+
+    fn set_up_tls(&mut self) {
+        self.tool("certs");
+        let certs = self.shards[0].path("certs").display().to_string();
+        for (number, shard) in self.shards.iter_mut().enumerate() {
+            shard.set("MAKO_RAFT_TLS_CLUSTER_CA", format!("{certs}/cluster-ca.pem"));
+            shard.set("MAKO_RAFT_TLS_CA", format!("{certs}/shard{number}/ca.pem"));
+            shard.set("MAKO_RAFT_TLS_CERT", format!("{certs}/shard{number}/{{process}}.pem"));
+            shard.set("MAKO_RAFT_TLS_KEY", format!("{certs}/shard{number}/{{process}}.key"));
+        }
+    }
+
+    fn route(&mut self, process: Process, port: u16) -> SocketAddr {
+        let [public, hidden] =
+            [topology::loopback(1), hidden_address()].map(|it| (it, port).into());
+        self.proxy.add_route(public, hidden);
+        self.ports.insert(process, port);
+        public
+    }
+
+    /// Gives a stopped process on disk an empty machine, and returns its address.
+    pub fn relocate(&mut self, process: Process) -> SocketAddr {
+        fs::remove_dir_all(self.shards[process.shard].data_dir(process.replica)).unwrap();
+        self.route(process, self.ports.values().max().unwrap() + WORKERS as u16)
     }
 
     pub fn directory(&self) -> &Path {
@@ -152,7 +179,7 @@ impl Cluster {
 
     /// `None` if it does not answer.
     pub fn report(&self, process: Process) -> Option<Report> {
-        let port = process.port() + status_port::OFFSET;
+        let port = self.ports[&process] + status_port::OFFSET;
         status_port::report(TcpStream::connect((topology::loopback(1), port)), TIMEOUT)
     }
 

@@ -30,10 +30,12 @@ pub enum Fault {
     CutCalls,
     /// A worker has committed, and its helper never hears of it.
     LoseInstall,
+    /// A leader is lost, and its successor on an empty machine at another address leads. Mako's file stays.
+    ReplaceMachine,
 }
 
 impl Fault {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::KillLeaderOnDisk,
         Self::KillLeaderInMemory,
         Self::KillFollower,
@@ -43,11 +45,17 @@ impl Fault {
         Self::OutrunFollower,
         Self::CutCalls,
         Self::LoseInstall,
+        Self::ReplaceMachine,
     ];
+
+    /// The proxy cannot find the calls under TLS.
+    pub fn needs_plaintext(self) -> bool {
+        matches!(self, Self::CutCalls | Self::LoseInstall)
+    }
 
     pub fn inject(self, cluster: &mut Cluster, injector: &mut Injector<Self>) {
         let shard = match self {
-            Self::KillLeaderOnDisk | Self::RestartFromSnapshot => ON_DISK,
+            Self::KillLeaderOnDisk | Self::RestartFromSnapshot | Self::ReplaceMachine => ON_DISK,
             Self::KillLeaderInMemory | Self::OutrunFollower => IN_MEMORY,
             _ => injector.one_of(&SHARDS),
         };
@@ -72,6 +80,7 @@ impl Fault {
                 cut_calls(cluster, Duration::from_micros(injector.between(100..=500)))
             }
             Self::LoseInstall => lose_install(cluster),
+            Self::ReplaceMachine => replace_machine(cluster, leader),
         }
     }
 }
@@ -80,6 +89,19 @@ fn kill(cluster: &mut Cluster, process: Process) {
     cluster.launcher(process).kill();
     cluster.await_service();
     cluster.launch(process);
+}
+
+fn replace_machine(cluster: &mut Cluster, process: Process) {
+    cluster.launcher(process).kill();
+    cluster.await_service();
+    let (name, address) = (topology::process_name(process.replica), cluster.relocate(process));
+    cluster.shard_tool(
+        process.shard,
+        &format!("member update -f shard.yml {name} {address} -o shard.yml"),
+    );
+    cluster.launch(process);
+    cluster.await_health();
+    cluster.tool(&format!("transfer --to {name}"));
 }
 
 fn restart_from_snapshot(cluster: &mut Cluster, process: Process) {

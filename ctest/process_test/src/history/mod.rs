@@ -73,17 +73,20 @@ pub fn verify(mut cluster: Cluster, kinds: &[Fault], count: usize, seed: u64) ->
     coverage
 }
 
-/// The subcommand. An empty `only` means all faults, and `None` that it has a wrong name.
+/// The subcommand. An empty `only` means all faults, and `None` that it has a wrong name. It may
+/// begin with `--tls`.
 pub fn soak(program: &Path, config: &Path, count: usize, seed: u64, only: &[&str]) -> Option<()> {
-    let named = |name: &&str| Fault::ALL.into_iter().find(|it| format!("{it:?}") == *name);
-    let kinds = match only {
-        [] => Fault::ALL.to_vec(),
+    let (has_tls, only) = only.strip_prefix(&["--tls"]).map_or((false, only), |rest| (true, rest));
+    let possible = || Fault::ALL.into_iter().filter(|it| !has_tls || !it.needs_plaintext());
+    let named = |name: &&str| possible().find(|it| format!("{it:?}") == *name);
+    let kinds: Vec<Fault> = match only {
+        [] => possible().collect(),
         names => names.iter().map(named).collect::<Option<_>>()?,
     };
     // Mako may listen on all interfaces.
     Sandbox::enter().unwrap_or_else(|reason| panic!("cannot create a namespace: {reason}"));
     let config = std::fs::read_to_string(config)
         .unwrap_or_else(|error| panic!("cannot read {}: {error}", config.display()));
-    verify(Cluster::start(program, &config, &[]), &kinds, count, seed);
+    verify(Cluster::start(program, &config, &[], has_tls), &kinds, count, seed);
     Some(())
 }

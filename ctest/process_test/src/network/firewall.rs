@@ -132,6 +132,16 @@ impl Firewall {
         self.hosts[to].run(&format!("add rule ip test input {filter} drop"));
     }
 
+    /// Drops the bank's calls that reach host `to`, by the mark in them. TCP's header has one of two lengths.
+    pub fn drop_calls(&self, to: usize) {
+        let mark = u64::from_be_bytes(*b"BANKCALL");
+        for bits in [20, 32].map(|header| 8 * (header + 32)) {
+            self.hosts[to].run(&format!(
+                "add rule ip test input meta l4proto tcp @th,{bits},64 {mark:#x} drop"
+            ));
+        }
+    }
+
     /// Removes the rules from all hosts.
     pub fn clear(&self) {
         for host in &self.hosts {

@@ -42,14 +42,19 @@ impl Host {
             .unwrap_or_else(|error| panic!("{program} {arguments}: {error}"))
     }
 
-    /// Connects from this host. A socket stays in the namespace of the thread that created it.
+    /// Connects from this host.
     pub fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        self.within(|| TcpStream::connect(address))
+    }
+
+    /// A socket stays in the namespace of the thread that created it.
+    pub(super) fn within<T: Send>(&self, open: impl FnOnce() -> T + Send) -> T {
         let namespace = File::open(&self.namespace).expect("the link emulator runs");
-        let connect = || {
+        let enter = || {
             move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
-            TcpStream::connect(address)
+            open()
         };
-        std::thread::scope(|scope| scope.spawn(connect).join().unwrap())
+        std::thread::scope(|scope| scope.spawn(enter).join().unwrap())
     }
 
     /// Its established connections with other hosts.

@@ -3,7 +3,9 @@
 //!
 //! - `host.rs`: one network namespace
 //! - `firewall.rs`: packet filters that drop or reset connections
+//! - `capture.rs`: looks for texts in their packets
 
+mod capture;
 mod firewall;
 mod host;
 #[path = "../../../../tools/mako-raft-bench/src/wan/host_setup.rs"]
@@ -20,6 +22,7 @@ use std::time::Duration;
 use crate::harness::sandbox::{run_tool, Sandbox};
 use crate::harness::{programs, skip, Launcher, Scratch};
 
+pub use capture::Capture;
 pub use firewall::{Firewall, Verdict};
 pub use host::{Connection, Host};
 
@@ -88,9 +91,9 @@ impl Network {
         &self.hosts[i]
     }
 
-    /// The number of the host on which replica `i` of a shard runs.
+    /// The number of the host on which replica `i` of a shard runs. A fourth and a fifth host stay free.
     pub fn place(&self, shard: usize, i: usize) -> usize {
-        (HOSTS * shard + i) % self.hosts.len()
+        (HOSTS * shard + i) % (self.hosts.len() / HOSTS * HOSTS)
     }
 
     /// The address of host `i` in a subnet. All hosts start in subnet 0.

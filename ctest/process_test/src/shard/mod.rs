@@ -209,7 +209,7 @@ impl Shard {
     }
 
     /// A shard in memory saves once before it compacts. A rebuild needs a new save after this.
-    fn is_past_its_snapshots(&self) -> bool {
+    pub fn is_past_its_snapshots(&self) -> bool {
         let reports = || self.up().map(Replica::report);
         let oldest = reports().filter_map(|it| Some(it.replica?.first_in_memory)).min();
         reports().filter_map(|it| it.snapshot).all(|it| {

@@ -3,7 +3,8 @@
 mod slow_pipe;
 
 use std::fs;
-use std::process::Stdio;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::replicas::{self, first_segment, process, said, Replica, Shard, PROCESSES, SOON};
@@ -31,6 +32,35 @@ fn a_restore_uses_the_segment_size_of_the_replica() {
     expect(&shard, 0, &["log", "verify", &path(&shard, "restored")], "closed cleanly");
     let segment_bytes = |name| fs::metadata(first_segment(&shard.data(name))).unwrap().len();
     assert_eq!(segment_bytes("restored"), segment_bytes("p1"));
+}
+
+#[test]
+fn a_backup_into_a_directory_that_cannot_be_listed_succeeds() {
+    replicas::be_one_if_told();
+    let shard = Shard::new();
+    let _running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["backup", "-P", "p1", "-o", &path(&shard, "first")], &[]);
+    let (directory, backup) = (path(&shard, "drop-box"), path(&shard, "drop-box/backup"));
+    let set_mode =
+        |mode| fs::set_permissions(&directory, fs::Permissions::from_mode(mode)).unwrap();
+    fs::create_dir(&directory).unwrap();
+    set_mode(0o1333);
+    // Without these capabilities, the mode applies to root too.
+    let limit = "--bounding-set=-dac_override,-dac_read_search";
+    let mut command = Command::new("setpriv");
+    command.args(rustix::process::geteuid().is_root().then_some(limit));
+    command.args([
+        env!("CARGO_BIN_EXE_mako-raft"),
+        "backup",
+        "-r",
+        &path(&shard, "p1"),
+        "-o",
+        &backup,
+    ]);
+    let output = command.output().unwrap();
+    set_mode(0o700);
+    assert!(output.status.success(), "{output:?}");
+    expect(&shard, 0, &["log", "verify", &backup], "intact");
 }
 
 #[track_caller]

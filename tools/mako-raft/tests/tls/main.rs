@@ -4,6 +4,7 @@
 mod certs;
 mod files;
 mod openssl;
+mod operators;
 #[allow(dead_code, reason = "each test program uses a part of it")]
 #[path = "../replicas/mod.rs"]
 mod replicas;

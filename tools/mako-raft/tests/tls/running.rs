@@ -7,7 +7,7 @@ use crate::replicas::{self, said, Shard, PROCESSES};
 use crate::{path, shard};
 
 /// Whether it succeeded, and its output.
-fn client(shard: &Shard, line: &str) -> (bool, String) {
+pub fn client(shard: &Shard, line: &str) -> (bool, String) {
     let mut command = Command::new("sh");
     command.args(["-c", line]).current_dir(path(shard, "")).stdin(Stdio::null());
     let output = command.output().unwrap();

@@ -9,6 +9,8 @@ use crate::shards::{self, Shards};
 cases! {
     a_broken_link_between_the_leaders_moves_one_of_them,
     a_link_between_followers_that_fails_one_way_is_named,
+    connections_between_shards_that_a_firewall_forgets_are_replaced,
+    leaders_move_if_only_their_calls_are_dropped,
 }
 
 /// A shard, and one of its replicas.
@@ -30,6 +32,36 @@ fn a_broken_link_between_the_leaders_moves_one_of_them(plan: Plan) {
 
 fn a_link_between_followers_that_fails_one_way_is_named(plan: Plan) {
     sample(plan, &[[(1, 1), (1, 2)]]);
+}
+
+fn connections_between_shards_that_a_firewall_forgets_are_replaced(plan: Plan) {
+    let mut cluster = Cluster::start(plan);
+    let of_other_shard = [3, 4, 5].map(|host| Network::address(host, 0).into());
+    let all = (0..3).flat_map(|host| cluster.network.host(host).connections());
+    let forgotten: Vec<_> = all.filter(|it| of_other_shard.contains(&it.remote.ip())).collect();
+    let (epoch, began) = (cluster.shards.epoch(), Instant::now());
+    cluster.firewall.drop_connections(&forgotten);
+    // The first lock on a forgotten channel ends the epoch.
+    cluster.shards.await_service(epoch);
+    cluster.shards.say(&format!("served again after {:?}", began.elapsed()));
+    cluster.shards.audit();
+    // Only the kernel's timeout, which takes 5 s, would have left this message.
+    assert!(cluster.shards.replicas().all(|it| !it.log().contains("Connection timed out")));
+}
+
+fn leaders_move_if_only_their_calls_are_dropped(plan: Plan) {
+    let Cluster { mut shards, network, firewall } = Cluster::start(plan);
+    let region = shards.await_region();
+    firewall.drop_calls(network.place(1, region));
+    shards.wait_for("the status and a metric to name the calls", || {
+        let output = shards.try_tool("status -f cluster.yml");
+        let mut pages = shards.replicas().filter_map(|it| it.page("/metrics"));
+        let is_named = String::from_utf8_lossy(&output.stderr).contains("have kept failing");
+        (is_named && pages.any(|it| it.contains("mako_raft_cluster_calls_failing 1"))).then_some(())
+    });
+    assert_ne!(shards.await_region(), region);
+    shards.say("the cluster serves from another region");
+    assert_eq!(shards.settle(), shards.money());
 }
 
 /// The times are not checked, because the machine may be busy.

@@ -107,6 +107,14 @@ fn a_wrong_cluster_file_is_named(plan: Plan) {
     let text = fs::read_to_string(&path).unwrap();
     assert!(shards.tool("config check cluster.yml", 0).contains("has 2 shards"));
     assert!(shards.tool("snapshot -f cluster.yml", 2).contains("give the files of one shard"));
+    fs::write(&path, text.replace("cluster:", "clustr:")).unwrap();
+    for (command, status) in [("config check", 1), ("status -f", 2), ("snapshot -f", 2)] {
+        let complaint = shards[1].tool(0, &format!("{command} cluster.yml"), status);
+        assert!(
+            complaint.contains("cluster.yml:1: cluster: unknown key \"clustr\""),
+            "{complaint}"
+        );
+    }
     fs::write(&path, text.replace("shards:", "shard:")).unwrap();
     let complaint = shards[1].failed_start(0);
     assert!(complaint.contains("the closest match is shards"), "{complaint}");

@@ -21,14 +21,19 @@ const MAKO_CONFIG: &str = "2 127.0.0.1";
 const LOST_INSTALLS: [Fault; 6] = [Fault::LoseInstall; 6];
 
 fn a_history_on_a_stand_in_is_strictly_serializable() {
-    let cluster = Cluster::start(&programs::path("mako_lists"), MAKO_CONFIG, &[]);
+    let cluster = Cluster::start(&programs::path("mako_lists"), MAKO_CONFIG, &[], false);
     let faults = [&Fault::ALL[..], &LOST_INSTALLS].concat();
     let coverage = history::verify(cluster, &faults, faults.len(), 1);
     assert!(coverage.dropped > 0, "no transaction was dropped");
 }
 
 fn start_with(bug: &str) -> Cluster {
-    Cluster::start(&programs::path("mako_lists_planted"), MAKO_CONFIG, &[("PLANTED_BUG", bug)])
+    Cluster::start(
+        &programs::path("mako_lists_planted"),
+        MAKO_CONFIG,
+        &[("PLANTED_BUG", bug)],
+        false,
+    )
 }
 
 fn the_history_test_finds_an_abort_in_a_load() {

@@ -1,0 +1,70 @@
+//! Commands over the status port, and who may give them.
+
+use std::fs;
+
+use crate::replicas::{self, Shard, PROCESSES};
+use crate::running::client;
+use crate::{check, path, shard};
+
+/// The HTTP status of a harmless command to p1 with this certificate, or 000 if TLS has refused it.
+fn post(shard: &Shard, scheme: &str, certificate: Option<&str>) -> String {
+    let url = shard.page("p1").replace("http", scheme);
+    let options =
+        certificate.map(|it| format!("--cert {it}.pem --key {it}.key")).unwrap_or_default();
+    let curl = "curl -s --noproxy '*' -X POST -o /dev/null -w '%{http_code}' --cacert ca.pem";
+    client(shard, &format!("{curl} {options} {url}drain/cancel")).1
+}
+
+#[test]
+fn only_a_listed_operator_gives_commands_whatever_the_status_port_speaks() {
+    replicas::be_one_if_told();
+    for (mode, anonymous, plaintext) in
+        [("off", "000", "405"), ("on", "405", "400"), ("mutual", "000", "400")]
+    {
+        let shard = shard(&format!("    status: {mode}\n    operators: [ops, p2]\n"));
+        shard.once(0, &["certs", "--operator", "former"], &["operator-ops.pem"]);
+        let _running = PROCESSES.map(|process| shard.start(process));
+        shard.until(0, &["status", "--operator", "ops"], &[]);
+        assert_eq!(post(&shard, "https", Some("operator-ops")), "200", "{mode}");
+        for other in ["operator-former", "p2", "client"] {
+            assert_eq!(post(&shard, "https", Some(other)), "405", "{mode}: {other}");
+        }
+        assert_eq!(
+            [post(&shard, "https", None), post(&shard, "http", None)],
+            [anonymous, plaintext]
+        );
+        shard.once(1, &["transfer", "--to", "p1", "--operator", "former"], &["raft.tls.operators"]);
+    }
+}
+
+#[test]
+fn without_the_setting_an_operators_certificate_opens_nothing() {
+    replicas::be_one_if_told();
+    let shard = shard("    status: mutual\n");
+    shard.once(0, &["certs", "--operator", "ops"], &[]);
+    let _running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["status"], &[]);
+    assert_eq!(post(&shard, "https", Some("operator-ops")), "405");
+    for extension in ["pem", "key"] {
+        let [from, to] =
+            ["operator-ops", "p2"].map(|it| path(&shard, &format!("{it}.{extension}")));
+        fs::copy(from, to).unwrap();
+    }
+    assert!(check(&shard, &["-P", "p2"]).is_err());
+}
+
+#[test]
+fn a_single_shard_is_operated_and_backed_up_without_control_sockets() {
+    replicas::be_one_if_told();
+    let shard = shard("    operators: ops\n  control_socket: off\n");
+    shard.once(0, &["certs"], &[]);
+    let _running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["status"], &["Last backup: none"]);
+    shard.once(0, &["--operator", "ops", "transfer", "--to", "p1"], &["p1 is now the leader"]);
+    shard.once(2, &["--operator", "ops", "drain"], &["-P"]);
+    shard.once(1, &["--operator", "nobody", "snapshot"], &["operator-nobody.pem"]);
+    let file = path(&shard, "backup").display().to_string();
+    shard.once(0, &["--operator", "ops", "backup", "-o", &file], &["Wrote a backup"]);
+    assert!(shard.command(&["log", "verify", &file]).status.success());
+    shard.until(0, &["status"], &[" ago."]);
+}
