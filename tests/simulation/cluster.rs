@@ -1,16 +1,21 @@
 //! Several shards of the bank, with transfers between them.
 
+mod staging;
+
+use mako_raft::shard::report::ClusterState;
+
 use crate::script::{bank, gathered, process, serving, status, step_until};
 use crate::sim::checks::recovery::bank::{await_service, have_gathered};
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{ensure, Checked};
 use crate::sim::coverage::Count;
-use crate::sim::faults::links::{block, unblock};
+use crate::sim::faults::links::{block, both_ways, set, unblock};
 use crate::sim::host::Mistake;
 use crate::sim::operator;
 use crate::sim::plan::{Feature, Plan, Profile, Request};
 use crate::sim::run::run_world;
 use crate::sim::trace::Detail;
+use crate::sim::world::network::Loss;
 use crate::sim::world::World;
 
 #[test]
@@ -62,6 +67,57 @@ fn every_leader_names_the_shard_without_a_majority() -> Checked {
         world.running(0).filter_map(|it| it.replica.status().cluster?.waits_for).collect();
     assert_eq!(named, [1]);
     Ok(())
+}
+
+#[test]
+fn a_restored_shard_halts_the_cluster_only_at_an_address_in_its_files() -> Checked {
+    for (host, halts) in [("staging", false), ("production", true)] {
+        let mut world = gathered(0, &[])?;
+        assert!(staging::start_twin_at(&mut world, 0, host));
+        world.members(0).into_iter().for_each(|it| world.kill(it, "crash"));
+        world.run_ms(5_000)?;
+        let state = status(&world, 3).cluster.unwrap().state;
+        assert_eq!(state == ClusterState::Halted, halts, "{host}");
+    }
+    Ok(())
+}
+
+fn names_calls(world: &World) -> bool {
+    let mut replicas = world.shards().flat_map(|it| world.running(it));
+    replicas.any(|it| it.replica.status().cluster.is_some_and(|it| it.failing_calls.is_some()))
+}
+
+#[test]
+fn leaders_move_if_a_link_loses_only_their_calls() -> Checked {
+    for (seed, paths) in (0..).zip([&[(0, 3)][..], &[(3, 0)], &[(0, 3), (3, 0)]]) {
+        let mut world = gathered(seed, &[])?;
+        let epoch = |world: &World| status(world, 0).cluster.map(|it| it.epoch);
+        set(&mut world, paths, Loss::Calls, true);
+        world.run_ms(15_000)?;
+        assert!(names_calls(&world) && await_service(&mut world, 1_000)?, "seed {seed}");
+        let settled = epoch(&world);
+        world.run_ms(70_000)?;
+        assert!(epoch(&world) == settled && !names_calls(&world), "seed {seed}");
+    }
+    Ok(())
+}
+
+#[test]
+fn calls_that_no_move_repairs_are_named_all_the_time() -> Checked {
+    let mut world = gathered(0, &[])?;
+    let others: Vec<_> = world.shards().skip(1).flat_map(|it| world.members(it)).collect();
+    let paths = both_ways(&world.members(0), &others);
+    set(&mut world, &paths, Loss::Calls, true);
+    world.run_ms(8_000)?;
+    for second in 8..120 {
+        assert!(names_calls(&world), "after {second} s");
+        world.run_ms(1_000)?;
+    }
+    set(&mut world, &paths, Loss::Calls, false);
+    assert!(await_service(&mut world, 5_000)?);
+    world.run_ms(62_000)?;
+    assert!(!names_calls(&world));
+    finish(&mut world)
 }
 
 #[test]

@@ -76,13 +76,15 @@ pub struct Line {
 pub enum Loss {
     AllFrames,
     LargeFrames,
+    /// Only the host's calls to other shards.
+    Calls,
 }
 
 /// The way from one machine to another.
 #[derive(Clone, Copy, Default)]
 struct Path {
     /// The number of faults, by [`Loss`].
-    faults: [u32; 2],
+    faults: [u32; 3],
     /// When it was last blocked or freed.
     since_us: u64,
     /// When it last lost a large frame.
