@@ -217,6 +217,10 @@ class Helper {
       if (!owes_reply_) TThread::txn->tid_unique_ = ByteReader(next.fields).number<uint64_t>();
       return true;
     } catch (const std::runtime_error&) {
+      if (!has_writes_) {
+        connection_->shut_down();
+        return false;
+      }
       // The worker may have committed. This comes before the promises are let go.
       epoch_.cluster().call_failed(connection_epoch_);
       return false;

@@ -89,6 +89,8 @@ struct Buffers {
     is_drained: bool,
     /// The other side has not said yet whether it accepts the channel.
     awaits_admission: bool,
+    /// The last wait for a message has timed out.
+    has_timed_out: bool,
 }
 
 /// How long a thread waits.
@@ -120,8 +122,12 @@ impl fmt::Debug for Channel {
 }
 
 impl Drop for Channel {
-    /// A forked child may have a copy of the socket.
     fn drop(&mut self) {
+        // A timeout alone may be a poll. It is a failure once the host gives the channel up for it.
+        if self.buffers.get_mut().has_timed_out {
+            self.fail(ChannelError::TimedOut);
+        }
+        // A forked child may have a copy of the socket.
         self.close();
     }
 }
@@ -144,7 +150,13 @@ impl Channel {
         Ok(Self {
             end_signal: channels.register(&socket)?,
             socket,
-            buffers: Mutex::new(Buffers { session, received, is_drained: false, awaits_admission }),
+            buffers: Mutex::new(Buffers {
+                session,
+                received,
+                is_drained: false,
+                awaits_admission,
+                has_timed_out: false,
+            }),
             channels: channels.clone(),
             opened_at: awaits_admission.then(Instant::now),
         })
@@ -191,7 +203,9 @@ impl Channel {
     /// # Errors
     /// After [`ChannelError::EpochEnded`] and [`ChannelError::TimedOut`], the channel is still open.
     pub fn receive(&self, timeout: Duration) -> Result<Vec<u8>, ChannelError> {
-        self.read_message(Limit::Epoch(Instant::now().checked_add(timeout)))
+        let received = self.read_message(Limit::Epoch(Instant::now().checked_add(timeout)));
+        self.buffers.lock().has_timed_out = received == Err(ChannelError::TimedOut);
+        received
     }
 
     /// Waits for a message until the channel is closed. The caller may start its epoch earlier and end
@@ -223,9 +237,10 @@ impl Channel {
         Ok(())
     }
 
+    /// What arrived before the channel was closed is still delivered.
     fn read_message(&self, limit: Limit) -> Result<Vec<u8>, ChannelError> {
         let buffers = &mut *self.buffers.lock();
-        while !self.socket.is_closed.load(Ordering::Acquire) {
+        loop {
             let frame = split_frame(&buffers.received, Self::MESSAGE_BYTES_MAX)
                 .map_err(|what| self.fail(format!("it has sent {what}")))?;
             let Some(message) = frame.map(|(body, _)| body.to_vec()) else {
@@ -241,7 +256,6 @@ impl Channel {
                 return Err(self.fail(format!("the channel was refused: {cause:.500}")));
             }
         }
-        Err(ChannelError::Closed)
     }
 
     fn read(&self, buffers: &mut Buffers, limit: Limit) -> Result<(), ChannelError> {
