@@ -331,6 +331,11 @@ impl ClusterLinks {
             else {
                 continue;
             };
+            // A copy of the shard must not hide a missing link to the real one.
+            if link.standing != Standing::Believed && reached(&self.slots, *shard).next().is_some()
+            {
+                continue;
+            }
             let voters = hello.voters.iter().map(|it| it.name.clone()).collect();
             let heartbeat = Box::new(Heartbeat::of_earlier_release(voters));
             events.push(TransportEvent::ClusterHeartbeat {
