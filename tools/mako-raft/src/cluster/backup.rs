@@ -42,11 +42,11 @@ pub fn run(cluster: &Cluster, arguments: &Backup) -> Result<String, Unfinished> 
         problem.saying(format!("{}\nThe backup was cancelled.", problem.text()))
     };
     let (set, deadline) = (BackupSet::new(directory, epoch), Instant::now() + arguments.timeout);
-    let found = all(cluster.each(|number, _| find_part(&sockets[number], epoch, deadline)))
-        .map_err(cancel)?;
-    // With --epoch, the operator can correct the directory and repeat the command.
-    let parts =
-        store_parts(&set, &found, is_new).map_err(|it| if is_new { cancel(it) } else { it })?;
+    // With --epoch, the operator can repeat the command after anything but a timeout.
+    let is_final = |problem: &Unfinished| is_new || matches!(problem, Unfinished::NotYet(_));
+    let parts = all(cluster.each(|number, _| find_part(&sockets[number], epoch, deadline)))
+        .and_then(|found| store_parts(&set, &found, is_new))
+        .map_err(|problem| if is_final(&problem) { cancel(problem) } else { problem })?;
 
     let stored: Vec<&Part> = parts.iter().flatten().collect();
     let Some(first) = stored.first() else {
@@ -120,7 +120,7 @@ fn find_part(sockets: &[Socket], epoch: u64, deadline: Instant) -> Result<Found<
         }
         if Instant::now() >= deadline {
             let text =
-                "Its part was not written in time. Repeat the command with a longer --timeout.";
+                "Its part was not written in time. Begin a new backup with a longer --timeout.";
             return Err(Unfinished::NotYet(text.to_owned()));
         }
         std::thread::sleep(POLL_INTERVAL);
@@ -135,14 +135,17 @@ fn store_parts(
     is_new: bool,
 ) -> Result<Vec<Option<Part>>, Unfinished> {
     let progress = Progress::shared("fetching", Some(found.iter().flatten().map(|it| it.1).sum()));
-    all(in_parallel(found, |number, found| {
+    let copied = in_parallel(found, |number, found| {
         let (Some((part, length)), path) = (found, set.part_path(number)) else { return Ok(()) };
         let mut output = Output::create(&path, progress.clone())?;
-        Ok(part.copy(*length, &mut output, &path.display().to_string())?)
-    }))?;
+        part.copy(*length, &mut output, &path.display().to_string())
+    });
     drop(progress);
     let read = |(number, found): (usize, &Found)| match found {
-        Some((part, _)) => Ok(Some(set.read_part(number).inspect(|_| part.release())?)),
+        Some((part, _)) => {
+            copied[number].clone()?;
+            Ok(Some(set.read_part(number).inspect(|_| part.release())?))
+        }
         None if !is_new && set.part_path(number).exists() => Ok(Some(set.read_part(number)?)),
         None => Ok(None),
     };
