@@ -9,7 +9,7 @@ use bytes::Bytes;
 use mio::event::Event;
 use mio::{Registry, Token};
 
-use super::cluster::ClusterLinks;
+use super::cluster::{ClusterLinks, ClusterPeers};
 use super::dialler::Dialler;
 use super::encryption::Encryption;
 use super::events::NoticeLevel::Warning;
@@ -24,9 +24,7 @@ use super::listener::Listener;
 use super::peers::{LookupResult, Peer, Peers};
 use super::poller::{self, Poller, Source};
 use super::prober::{Finding, Prober};
-use super::settings::{
-    ClusterPeers, PeerAddress, TransportConfig, TransportCounters, TransportError,
-};
+use super::settings::{PeerAddress, TransportConfig, TransportCounters, TransportError};
 use crate::ids::{Files, Level, Levels, ProcessId, Time};
 use crate::types::link::{LinkError, LinkStatus, LinkTarget};
 use crate::types::members::ShardName;

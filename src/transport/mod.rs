@@ -58,7 +58,7 @@ mod shutdown;
 mod socket;
 
 pub(crate) use cluster::ClusterLinks;
-pub use cluster::{Channel, ChannelError, Channels, Incident};
+pub use cluster::{Channel, ChannelError, Channels, ClusterPeers, Incident};
 pub use encryption::Encryption;
 pub use endpoint::Transport;
 pub use events::{NoticeLevel, SendOutcome, TransportEvent};
@@ -67,8 +67,7 @@ pub use link::compressor::{EntryJob, Workers as CompressionWorkers};
 pub use links::Offload;
 pub(crate) use listening::{listen, own_addresses};
 pub use settings::{
-    ClusterPeers, FormerFiles, PeerAddress, TransportConfig, TransportCounters, TransportError,
-    TransportLimits,
+    FormerFiles, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits,
 };
 
 #[cfg(test)]

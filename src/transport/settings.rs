@@ -1,11 +1,8 @@
 //! What a transport is told when it is bound, what it counts, and how binding fails.
 
 use std::fmt;
-use std::sync::Arc;
 
-use super::cluster::Channels;
 use crate::ids::{Levels, ProcessId, RunId};
-use crate::types::cluster::{Listing, Place, ShardMember};
 
 /// Who this process is, where it listens, and where the others are.
 #[derive(Debug, Clone)]
@@ -41,21 +38,6 @@ pub struct FormerFiles {
     pub listen: Option<(String, u16)>,
     /// Where the other processes listened.
     pub peers: Vec<(ProcessId, String, u16)>,
-}
-
-/// What the links to the other shards of a cluster need.
-#[derive(Debug, Clone)]
-pub struct ClusterPeers {
-    /// This shard.
-    pub place: Place,
-    /// Every shard, including this one.
-    pub shards: Vec<Listing>,
-    /// By shard: the voters that this replica has stored. It may be empty.
-    pub learned: Vec<Vec<ShardMember>>,
-    /// Shared with the host.
-    pub channels: Arc<Channels>,
-    /// A host usually opens a channel to each shard for each of its partitions.
-    pub partitions: usize,
 }
 
 /// Where another process listens.

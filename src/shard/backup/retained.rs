@@ -10,11 +10,16 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use super::job::Job;
-use crate::shard::commands::Reply;
 use crate::shard::{run_id, Instance};
 
 const RETENTION: Duration = Duration::from_secs(3_600);
 const PIECE_BYTES: u64 = 1 << 20;
+
+pub(in crate::shard) enum Answer {
+    Data(Vec<u8>),
+    /// Many bytes, with their number.
+    Stream(u64, Box<dyn Read + Send>),
+}
 
 /// The last such backup.
 #[derive(Default)]
@@ -44,12 +49,12 @@ impl Retained {
     }
 
     /// Begins the backup of a single shard, and answers with its number.
-    pub fn begin_alone(&mut self, instance: &Arc<Instance>) -> Result<Reply, String> {
+    pub fn begin_alone(&mut self, instance: &Arc<Instance>) -> Result<Answer, String> {
         if instance.cluster.is_some() {
             return Err("it belongs to a cluster; give the cluster file".to_owned());
         }
         self.begin(run_id::random(), Job::new(instance.clone(), None))?;
-        Ok(Reply::Data(self.number.to_le_bytes().into()))
+        Ok(Answer::Data(self.number.to_le_bytes().into()))
     }
 
     fn begin(&mut self, number: u64, job: Job) -> Result<(), String> {
@@ -72,7 +77,7 @@ impl Retained {
     /// | `NUMBER/all` | all of it |
     /// | `NUMBER/end`, `NUMBER/cancel` | nothing, and it is dropped. Release 0.4.0 takes `end` for a success |
     /// | `NUMBER/done` | nothing, and every shard notes that the whole backup is stored |
-    pub fn answer(&mut self, path: &str, instance: &Arc<Instance>) -> Result<Reply, String> {
+    pub fn answer(&mut self, path: &str, instance: &Arc<Instance>) -> Result<Answer, String> {
         self.poll(instance);
         let parse = |text: &str| text.parse::<u64>().map_err(|_| "unknown backup request");
         let (number, request) = path.split_once('/').unwrap_or((path, ""));
@@ -88,22 +93,22 @@ impl Retained {
             ("end" | "cancel", _) => self.discard(),
             ("", Some((job, _))) => {
                 let length = job.result()?.map_or(0, |(_, length)| length);
-                return Ok(Reply::Data(length.to_le_bytes().into()));
+                return Ok(Answer::Data(length.to_le_bytes().into()));
             }
             (_, Some((job, _))) => {
                 let (file, length) = job.result()?.ok_or("it is not written yet")?;
                 if request == "all" {
-                    return Ok(Reply::Stream(length, Box::new(Cursor { file, offset: 0 })));
+                    return Ok(Answer::Stream(length, Box::new(Cursor { file, offset: 0 })));
                 }
                 let mut piece = Vec::with_capacity(PIECE_BYTES as usize);
                 let read = Cursor { file, offset: parse(request)? }
                     .take(PIECE_BYTES)
                     .read_to_end(&mut piece);
                 read.map_err(|error| format!("cannot read a temporary file: {error}"))?;
-                return Ok(Reply::Data(piece));
+                return Ok(Answer::Data(piece));
             }
         }
-        Ok(Reply::Data(Vec::new()))
+        Ok(Answer::Data(Vec::new()))
     }
 
     fn discard(&mut self) {

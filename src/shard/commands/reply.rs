@@ -3,6 +3,7 @@
 use std::io::Read;
 
 use crate::runtime::NoAnswer;
+use crate::shard::backup::retained::Answer;
 use crate::shard::Error;
 use crate::types::members::Verdict;
 
@@ -31,6 +32,16 @@ impl From<Result<(), Error>> for Reply {
             Ok(()) => Self::Done,
             Err(Error::Unfinished(text)) => Self::Unfinished(text),
             Err(error) => Self::Refused(error.to_string()),
+        }
+    }
+}
+
+impl From<Result<Answer, String>> for Reply {
+    fn from(answer: Result<Answer, String>) -> Self {
+        match answer {
+            Ok(Answer::Data(bytes)) => Self::Data(bytes),
+            Ok(Answer::Stream(length, body)) => Self::Stream(length, body),
+            Err(reason) => Self::Refused(reason),
         }
     }
 }

@@ -59,11 +59,11 @@ pub(in crate::shard) fn execute(
     backups: &mut Backups,
 ) -> Reply {
     if path == RETAIN_BACKUP {
-        return backups.retained.begin_alone(instance).unwrap_or_else(Reply::Refused);
+        return backups.retained.begin_alone(instance).into();
     }
     if let Some(request) = path.strip_prefix(CLUSTER_BACKUP).or(path.strip_prefix(RETAINED_BACKUP))
     {
-        return backups.retained.answer(request, instance).unwrap_or_else(Reply::Refused);
+        return backups.retained.answer(request, instance).into();
     }
     if let Some(request) = path.strip_prefix(BACKUP) {
         return backups.answer(request, instance).map_or_else(Reply::Refused, Reply::Data);

@@ -7,12 +7,12 @@ use super::admission::{self, check_name, check_place, describe};
 use super::channel::{Connector, CONNECTIONS_MAX};
 use super::connection::frame;
 use super::link::{report_frame, End, Link, Standing};
+use super::peers::ClusterPeers;
 use super::targets::{Attempt, Key, Targets};
 use crate::ids::{Levels, Time};
 use crate::transport::events::{EventQueue, NoticeLevel, Topic, TransportEvent};
 use crate::transport::handshake::{Context, Handshake};
 use crate::transport::poller::Source;
-use crate::transport::settings::ClusterPeers;
 use crate::types::cluster::{
     ClusterMessage, Directory, Heartbeat, Hello, Opening, ShardIdentity, ShardMember, ShardReport,
     HEARTBEAT_MS,

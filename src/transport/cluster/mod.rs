@@ -6,6 +6,7 @@
 //! certificate for that process. `types/cluster/directory.rs` decides which addresses those are.
 //!
 //! - `links.rs`: all of them, and what arrives on them. Read this first
+//! - `peers.rs`: their configuration
 //! - `targets.rs`: which processes are dialled, and when
 //! - `link.rs`, `connection.rs`: one link, and its frames
 //! - `admission.rs`: why a process is refused
@@ -16,7 +17,9 @@ mod channel;
 mod connection;
 mod link;
 mod links;
+mod peers;
 mod targets;
 
 pub use channel::{Channel, ChannelError, Channels, Incident};
 pub use links::ClusterLinks;
+pub use peers::ClusterPeers;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::registry::{Channels, Request};
-use super::stream::{Channel, Label};
+use super::stream::{Channel, Label, Registry as _};
 use crate::ids::Time;
 use crate::tls::Tls;
 use crate::transport::cluster::admission::check_channel;

@@ -10,7 +10,7 @@ use std::{fmt, io};
 use parking_lot::{Condvar, Mutex};
 use rustix::event::{eventfd, EventfdFlags};
 
-use super::stream::{Channel, ChannelError, Label, Socket};
+use super::stream::{Channel, ChannelError, Label, Registry, Socket};
 use crate::sys::descriptors;
 use crate::tls::Tls;
 
@@ -166,10 +166,16 @@ impl Channels {
             .wait_while(&mut state, |it| it.answers[&id].is_none() && self.is_running(epoch));
         state.answers.remove(&id).flatten().unwrap_or(Err(ChannelError::EpochEnded))
     }
+}
+
+impl Registry for Channels {
+    fn is_running(&self, epoch: u64) -> bool {
+        Self::is_running(self, epoch)
+    }
 
     /// One fault breaks all channels that exist, and the host notices that one channel at a time. A
     /// failure therefore counts only if its attempt `began` after the last one.
-    pub(super) fn note_failure(&self, shard: u16, began: Instant, cause: &str) {
+    fn note_failure(&self, shard: u16, began: Instant, cause: &str) {
         let mut state = self.state.lock();
         if state.failed_at.get(&shard).is_none_or(|&at| at <= began) {
             state.failed_at.insert(shard, Instant::now());
@@ -177,12 +183,8 @@ impl Channels {
             self.has_incidents.store(true, Ordering::Release);
         }
     }
-}
 
-/// The event loop's side.
-impl Channels {
-    /// Returns the signal for the end of the socket's epoch.
-    pub(super) fn register(&self, socket: &Arc<Socket>) -> io::Result<Arc<OwnedFd>> {
+    fn register(&self, socket: &Arc<Socket>) -> io::Result<Arc<OwnedFd>> {
         let (mut state, epoch) = (self.state.lock(), socket.label.epoch);
         state.sockets.retain(|it| it.strong_count() > 0);
         state.sockets.push(Arc::downgrade(socket));
@@ -193,7 +195,10 @@ impl Channels {
         state.end_signals.insert(epoch, signal.clone());
         Ok(signal)
     }
+}
 
+/// The event loop's side.
+impl Channels {
     pub(super) fn take_requests(&self) -> Vec<Request> {
         self.take(&self.has_requests, |it| &mut it.requests)
     }

@@ -14,7 +14,6 @@ use parking_lot::Mutex;
 use rustix::event::{poll, PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 
-use super::registry::Channels;
 use crate::sys::tcp;
 use crate::tls::{PeerCertificate, Session};
 use crate::transport::cluster::connection::{header, split_frame, HEADER_BYTES};
@@ -82,6 +81,16 @@ impl Socket {
     }
 }
 
+/// What a channel needs from its replica.
+pub trait Registry: Send + Sync {
+    /// Returns the signal for the end of the socket's epoch.
+    fn register(&self, socket: &Arc<Socket>) -> io::Result<Arc<OwnedFd>>;
+    /// Whether the host executes `epoch`.
+    fn is_running(&self, epoch: u64) -> bool;
+    /// A channel to `shard` has failed, and the attempt to open it `began` at this time.
+    fn note_failure(&self, shard: u16, began: Instant, cause: &str);
+}
+
 struct Buffers {
     session: Option<Box<Session>>,
     received: BytesMut,
@@ -108,7 +117,7 @@ enum Limit {
 pub struct Channel {
     socket: Arc<Socket>,
     buffers: Mutex<Buffers>,
-    channels: Arc<Channels>,
+    channels: Arc<dyn Registry>,
     /// Readable once the epoch has ended.
     end_signal: Arc<OwnedFd>,
     /// `None` if it was accepted.
@@ -141,7 +150,7 @@ impl Channel {
         (stream, session): (TcpStream, Option<Box<Session>>),
         received: Option<&[u8]>,
         label: Label,
-        channels: &Arc<Channels>,
+        channels: &Arc<impl Registry + 'static>,
     ) -> io::Result<Self> {
         let certificate = session.as_ref().and_then(|it| it.peer_certificate());
         let socket = Arc::new(Socket { stream, is_closed: false.into(), label, certificate });
