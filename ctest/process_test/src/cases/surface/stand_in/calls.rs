@@ -1,6 +1,7 @@
 //! The calls between two shards of one replica. The test itself plays version 0.4.0.
 
 use std::fs;
+use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
@@ -80,11 +81,20 @@ fn a_read_on_a_connection_that_a_firewall_has_forgotten_only_aborts() {
     finish(shards, epoch);
 }
 
+/// Sends a call without a greeting to shard 1. Its clock would use up all timestamps.
+fn send_stray_call() {
+    let mut stream = TcpStream::connect(wire::call_address(topology::loopback(1))).unwrap();
+    let clock = ((1_u64 << 48) - 1) * 10;
+    stream.write_all(&[&9_u32.to_ne_bytes()[..], &[1], &clock.to_ne_bytes()].concat()).unwrap();
+    assert_eq!(stream.read_to_end(&mut Vec::new()).unwrap_or(0), 0);
+}
+
 fn the_old_port_is_open_only_until_every_leader_has_channels() {
     let mut shards = with_an_old_shard();
     let is_open = || TcpStream::connect(wire::call_address(topology::loopback(1))).is_ok();
     start_both(&mut shards);
     run(&shards[0], 0, "put 1/a key old");
+    send_stray_call();
     run(&shards[1], 0, "put 0/a key old");
     assert!(is_open());
     shards[0].shut_down(0);

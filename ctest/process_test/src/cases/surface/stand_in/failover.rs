@@ -1,8 +1,6 @@
 //! `dbtest` and the example bank through changes of leader. A leader aborts if its database is
 //! inconsistent.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
@@ -135,14 +133,6 @@ fn await_durable(shard: &Terminals, replicas: &[usize], lines: &mut Vec<String>)
     leader
 }
 
-/// Sends a call without a greeting to a replica of shard 0. Its clock would use up all timestamps.
-fn send_stray_call(replica: usize) {
-    let mut stream = TcpStream::connect((topology::loopback(1), 9_050 + replica as u16)).unwrap();
-    let clock = ((1_u64 << 48) - 1) * 10;
-    stream.write_all(&[&9_u32.to_ne_bytes()[..], &[1], &clock.to_ne_bytes()].concat()).unwrap();
-    assert_eq!(stream.read_to_end(&mut Vec::new()).unwrap_or(0), 0);
-}
-
 /// Every transaction reads all accounts of a branch, and aborts the process unless they add up.
 fn the_example_bank_spans_three_shards_on_a_stand_in() {
     let mut shards = create_cluster::<3>(3);
@@ -163,7 +153,6 @@ fn the_example_bank_spans_three_shards_on_a_stand_in() {
     let leader = await_durable(&shards[0], &ALL, &mut lines[0]);
     await_durable(&shards[1], &ALL, &mut lines[1]);
     shards.iter().for_each(|shard| shard.tool("status --wait 60"));
-    ALL.into_iter().for_each(send_stray_call);
 
     shards[0][leader].signal(Signal::STOP);
     lines[0].extend(shards[0].take_lines(leader));
