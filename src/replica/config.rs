@@ -214,7 +214,7 @@ pub struct Timing {
     pub heartbeat_ms: u64,
     /// Shortest election timeout; randomised up to twice that.
     pub election_ms: u64,
-    /// The election timeout grows with the round trip.
+    /// The election timeout grows to ten round trips, and not only to three.
     pub adapts_election: bool,
     /// [`super::Replica::peer_gone`] for the leader starts an election at once.
     pub fast_failover: bool,

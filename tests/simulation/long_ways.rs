@@ -10,12 +10,12 @@ use crate::sim::process::Process;
 use crate::sim::trace::{Detail, Trace};
 use crate::sim::world::World;
 
-fn shard(way_ms: u64, election_ms: u64) -> World {
+fn plan(way_ms: u64, election_ms: u64) -> Plan {
     let latency_us = (way_ms * 1_000, way_ms * 1_000 + 500);
     let mut plan = Plan { preferred: Some(ProcessId(0)), latency_us, ..Plan::fixed(1, &[]) };
     (plan.timing.election_ms, plan.timing.adapts_election, plan.load.gap_us) =
         (election_ms, false, 100_000);
-    started(plan)
+    plan
 }
 
 /// The preferred process leads, and all three vote.
@@ -25,7 +25,7 @@ fn is_whole(world: &World) -> bool {
 
 /// Bootstraps, serves under one leader, fails over, and gives the returning process its leadership back.
 fn lives(way_ms: u64, election_ms: u64, serves_s: u64) {
-    let mut world = shard(way_ms, election_ms);
+    let mut world = started(plan(way_ms, election_ms));
     let formed_ms = step_until(&mut world, 10_000, is_whole);
     assert!(formed_ms < 2_000 + 20 * way_ms, "{way_ms} ms: formed after {formed_ms} ms");
     let (term, delivered) = (status(&world, 0).term, world.count(Count::Delivered));
@@ -57,6 +57,13 @@ fn the_default_election_timeout_is_enough_while_it_is_longer_than_an_exchange() 
     }
 }
 
+#[test]
+fn an_election_timeout_below_the_round_trip_does_not_prevent_a_failover() {
+    for way_ms in [160, 250] {
+        lives(way_ms, 300, 20);
+    }
+}
+
 /// What it acknowledges is a round trip behind the log's end, which exceeds half an election timeout.
 #[test]
 fn a_distant_newcomer_that_keeps_up_with_a_fast_log_becomes_a_voter() {
@@ -68,11 +75,14 @@ fn a_distant_newcomer_that_keeps_up_with_a_fast_log_becomes_a_voter() {
     assert!(2 * entries > took_ms, "the log is not fast: {entries} entries in {took_ms} ms");
 }
 
+/// `absent_ms` keeps the timeout from growing.
 /// With 160 ms a leader is elected and soon steps down, and with 250 ms none is elected.
 #[test]
 fn where_an_exchange_takes_longer_than_the_election_timeout_the_log_says_so_with_both_figures() {
     for way_ms in [160, 250] {
-        let mut world = shard(way_ms, 300);
+        let mut plan = plan(way_ms, 300);
+        plan.timing.absent_ms = 600;
+        let mut world = started(plan);
         world.cx.trace = Trace::new(Detail::Story);
         world.run_ms(30_000).unwrap();
         let (exchange, text) = (format!(" is {}", 2 * way_ms / 10), world.cx.trace.text());

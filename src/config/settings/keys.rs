@@ -76,7 +76,7 @@ pub const KEYS: &[Key] = &[
         default: "300",
         about: "The election timeout. A replica campaigns after it has heard no leader for a random time between this and \
                 twice this. It must be at least `heartbeat_ms + 2 * tick_ms`. Allow three heartbeats or more, or one lost \
-                heartbeat can depose the leader. If it is not set, it grows to ten times the measured round trip.",
+                heartbeat can depose the leader. It grows to ten measured round trips if it is not set, and to three if it is.",
         kind: Kind::Time { min: 3, max: 10 * MINUTE_MS, field: |settings| &mut settings.election_ms },
     },
     Key {

@@ -55,7 +55,7 @@ pub struct Settings {
     pub heartbeat_ms: u64,
     /// Shortest time without a leader before a replica campaigns; randomised up to twice that.
     pub election_ms: u64,
-    /// `election_ms` was not given, so it grows with the measured round trip.
+    /// `election_ms` was not given, so it grows to ten round trips, and not only to three.
     pub adapts_election: bool,
     /// A refused connection to the leader's port starts an election at once.
     pub fast_failover: bool,

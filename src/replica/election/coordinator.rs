@@ -170,7 +170,8 @@ impl Election {
         view: &View,
     ) -> Vec<Action> {
         let ours = self.fitness(view);
-        if view.raft.is_some_and(|raft| raft.leader.is_none()) && is_better(&ours, theirs) {
+        let is_free = |raft: RaftState| raft.leader.is_none() && !self.awaits_votes(&raft);
+        if view.raft.is_some_and(is_free) && is_better(&ours, theirs) {
             self.campaign_at_once(view.now);
         }
         vec![Action::Send(from, PeerMessage::Fitness(ours))]
@@ -266,6 +267,11 @@ impl Election {
     /// disks take, and an early retry would end it.
     fn is_retry(&self, term: Term) -> bool {
         self.candidate.as_ref().is_some_and(|candidate| candidate.pre_vote_term == Some(term))
+    }
+
+    /// The votes for this member may be on their way, and another campaign would discard them.
+    fn awaits_votes(&self, raft: &RaftState) -> bool {
+        raft.role == StateRole::Candidate && raft.elapsed_ticks < self.timer.shortest_ticks()
     }
 
     /// The member that goes first may have to wait for its disk, so it gets a whole timeout.

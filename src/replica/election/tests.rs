@@ -277,3 +277,13 @@ fn a_pre_vote_from_the_leader_ends_its_lease() {
     member.raft().leader = MemberId::new(1);
     assert_eq!([3, 1].map(|id| member.pre_vote_from(id, 5)), [Verdict::Deliver, Verdict::Yield]);
 }
+
+#[test]
+fn a_survey_from_a_weaker_voter_does_not_end_a_running_vote() {
+    for (elapsed_ticks, expected) in [(1, vec![]), (TIMEOUT_TICKS, vec![Action::Campaign])] {
+        let mut member = Member::follower(|_| {});
+        (member.raft().role, member.raft().elapsed_ticks) = (StateRole::Candidate, elapsed_ticks);
+        member.election.survey_received(PEER, &fitness(4, true), &member.view);
+        assert_eq!(member.poll(), expected);
+    }
+}

@@ -65,6 +65,10 @@ impl Timer {
         self.held_until = time;
     }
 
+    pub fn shortest_ticks(&self) -> usize {
+        self.election_ticks
+    }
+
     /// The longest timeout that any member can draw.
     pub fn longest_ticks(&self) -> usize {
         2 * self.election_ticks
