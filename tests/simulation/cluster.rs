@@ -1,7 +1,5 @@
 //! Several shards of the bank, with transfers between them.
 
-mod staging;
-
 use mako_raft::shard::report::ClusterState;
 
 use crate::script::{bank, gathered, process, serving, status, step_until};
@@ -10,6 +8,7 @@ use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::faults::links::{block, both_ways, set, unblock};
+use crate::sim::faults::staging;
 use crate::sim::host::Mistake;
 use crate::sim::operator;
 use crate::sim::plan::{Feature, Plan, Profile, Request};

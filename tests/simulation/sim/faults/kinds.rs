@@ -1,6 +1,6 @@
 //! Every fault and every command of the operator. Each seed turns each of them on or off.
 
-use super::{aimed, courses, disks, hosts, links, processes, Struck};
+use super::{aimed, courses, disks, hosts, links, processes, staging, Struck};
 use crate::sim::operator::{self, backup, careless, members, moving, rescue, software};
 use crate::sim::plan::Feature::{self, *};
 use crate::sim::table::Set;
@@ -91,6 +91,10 @@ table! {
         /// What a machine sends gets through only in small frames.
         LargeFrames "large-frames" => often(200, links::lose_large_frames).can_last(),
         BetweenShards "between-shards" => often(600, links::cut_between_shards).needs(&[Cluster]).can_last(),
+        /// Only the host's calls are lost, between the leader of this shard and the other leaders.
+        LostCalls "lost-calls" => often(150, links::lose_calls).needs(&[Cluster]).once(),
+        /// A copy of this shard in staging sends its reports to the others.
+        TwinCluster "twin-cluster" => often(150, staging::start_twin).needs(&[Cluster]).planned().once(),
 
         // Processes.
 

@@ -164,3 +164,14 @@ pub fn cut_between_shards(world: &mut World, machine: MachineId) -> Struck {
     }
     fail(world, both_ways(&ours, &theirs), Loss::AllFrames, (100, 5_000), None)
 }
+
+/// Only calls reveal this fault, so the promise does not cover it, and it is never kept.
+pub fn lose_calls(world: &mut World, machine: MachineId) -> Struck {
+    let Some(leader) = world.executing(world.machines[machine].shard) else { return Ok(false) };
+    let leaders: Vec<_> = world.shards().filter_map(|it| world.executing(it)).collect();
+    let (paths, ms) = (both_ways(&[leader], &leaders), world.cx.random.within(2_000, 12_000));
+    set(world, &paths, Loss::Calls, true);
+    world.run_ms(ms)?;
+    set(world, &paths, Loss::Calls, false);
+    Ok(true)
+}

@@ -13,6 +13,7 @@ pub mod hosts;
 mod kinds;
 pub mod links;
 pub mod processes;
+pub mod staging;
 
 use super::checks::{reads, Checked, Violation};
 use super::coverage::Count;

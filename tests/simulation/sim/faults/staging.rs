@@ -7,11 +7,16 @@ use mako_raft::types::cluster::{
     Contact, Directory, Incarnations, Listing, Seal, ShardMember, ShardReport,
 };
 
+use super::Struck;
 use crate::sim::process::{Input, Process};
 use crate::sim::world::{MachineId, World};
 
 const REPORT_US: u64 = 50_000;
 const REPORTS: u64 = 400;
+
+pub fn start_twin(world: &mut World, machine: MachineId) -> Struck {
+    Ok(start_twin_at(world, machine, "staging"))
+}
 
 /// Copies the shard of `machine`. The files of this cluster list it on the host `production`.
 pub fn start_twin_at(world: &mut World, machine: MachineId, host: &str) -> bool {
