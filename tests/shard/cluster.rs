@@ -1,5 +1,8 @@
 //! A cluster of two shards with one replica each, whose transactions the test executes.
 
+#[cfg(feature = "tls")]
+mod certificates;
+
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::sync::{Arc, OnceLock};
