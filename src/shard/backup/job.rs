@@ -53,6 +53,17 @@ impl Job {
         self.result.get().map(|&(_, at)| at)
     }
 
+    /// It is complete, and no longer fits beside what the replica has spilled since.
+    pub fn is_displaced(&self) -> bool {
+        let Ok(Some((_, bytes))) = self.result() else { return false };
+        let limit = self.instance.live.get().settings.spill_bytes;
+        self.spilled_bytes().is_ok_and(|spilled| bytes + spilled > limit)
+    }
+
+    fn spilled_bytes(&self) -> Result<u64, String> {
+        self.ask(|it| it.status().snapshot.spilled_bytes)
+    }
+
     pub fn run(&self) {
         let result = self.write();
         match (&result, self.epoch) {
@@ -158,8 +169,7 @@ impl Budget<'_> {
         self.job.check_cancellation().map_err(io::Error::other)?;
         let (before, after) = (self.used.get(), self.used.get() + bytes);
         if before.div_ceil(LOOKUP_BYTES) < after.div_ceil(LOOKUP_BYTES) {
-            let spilled = self.job.ask(|it| it.status().snapshot.spilled_bytes);
-            self.spilled.set(spilled.map_err(io::Error::other)?);
+            self.spilled.set(self.job.spilled_bytes().map_err(io::Error::other)?);
         }
         if after + self.spilled.get() > self.limit {
             let limit = self.limit;

@@ -36,6 +36,13 @@ impl Retained {
         if ended_at.is_some_and(|at| at.elapsed() >= RETENTION) {
             self.discard();
         }
+        if self.job.as_ref().is_some_and(|(job, _)| job.is_displaced()) {
+            log::warn!(
+                "dropping a backup that was not fetched, because the backlog needs its space; \
+                 raise raft.spill_bytes"
+            );
+            self.discard();
+        }
         let Some(cluster) = &instance.cluster else { return };
         if cluster.take_completed_backup() {
             instance.last_backup.record();
@@ -83,7 +90,8 @@ impl Retained {
         let (number, request) = path.split_once('/').unwrap_or((path, ""));
         let is_known = parse(number)? == self.number;
         match (request, self.job.as_ref().filter(|_| is_known)) {
-            ("done", _) => {
+            // In a cluster, the command may reach only replicas that have written no part.
+            ("done", _) if is_known || instance.cluster.is_some() => {
                 instance.last_backup.record();
                 if let Some(cluster) = &instance.cluster {
                     cluster.announce_backup();

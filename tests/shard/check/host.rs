@@ -270,7 +270,7 @@ impl Plan {
         (Self { is_proxied: true, ..self }, network)
     }
 
-    fn socket(&self, name: &str) -> std::path::PathBuf {
+    pub fn socket(&self, name: &str) -> std::path::PathBuf {
         self.layout.directory.path().join(format!("{name}.sock"))
     }
 

@@ -12,6 +12,7 @@ use mako_raft::shard::{DatabaseState, OnStepDown};
 use mako_raft::{Error, Execution, SaveMode};
 
 use crate::fixture::{eventually, Layout, Replica};
+use crate::golden::exchange;
 use crate::harness::SOON;
 use host::{Member, Plan};
 
@@ -172,6 +173,45 @@ fn slow_followers_spill_their_backlog_and_are_not_stuck_while_the_leader_commits
     });
     a.wait_until_healthy();
     a.assert_equal();
+    shut_down([&a, &b, &c]);
+}
+
+#[test]
+fn a_backlog_takes_the_space_of_a_backup_that_was_not_fetched() {
+    let settings = &[("log_memory_bytes", "8MiB"), ("spill_bytes", "16MiB")];
+    let plan = Plan::new(Execution::BeforeSubmitWithPause);
+    let plan = Plan { settings, is_durable: false, lacks_snapshots: true, ..plan };
+    let [a, b, c] = plan.start();
+    let write = || {
+        a.execute(100_000);
+        let commit = a.wait_for_commit();
+        wait_for("appends", || {
+            [&b, &c].iter().all(|it| it.shard.status().unwrap().commit_index >= commit)
+        });
+    };
+    let post = |path: &str| {
+        let (_, body) = exchange(&plan.socket("b"), &format!("POST /backup/{path}"), "");
+        body.try_into().ok().map(u64::from_le_bytes)
+    };
+    (0..50).for_each(|_| write());
+    let backup = format!("retained/{}", post("retain").unwrap());
+    wait_for("the backup", || post(&backup) > Some(4_800_000));
+    post("retained/1/done");
+    assert_eq!(b.shard.report().last_backup_age_seconds, None);
+    std::thread::scope(|scope| {
+        set_slow([&b], true);
+        scope.spawn(|| a.assert_equal());
+        wait_for("the digest", || b.host.digests.load(SeqCst) == 1);
+        let is_retained = [5_000_000, 12_000_000].map(|bytes| {
+            wait_for("a spill", || {
+                write();
+                b.shard.report().snapshot.unwrap().spilled_bytes > bytes
+            });
+            post(&backup).is_some()
+        });
+        set_slow([&b], false);
+        assert_eq!(is_retained, [true, false]);
+    });
     shut_down([&a, &b, &c]);
 }
 
