@@ -7,6 +7,10 @@
 //!
 //! On a path that is shared, more connections also raise the rate, but only by taking it from the
 //! other traffic. So while a queue keeps returning, a link has no more than its rate requires.
+//!
+//! A busy CPU looks like such a queue. Under packet loss, each connection that is given up for it
+//! lowers the rate, and with that the number that seems to be required. So the round trip is ignored
+//! once the rate has been seen to follow the number of connections, up or down.
 
 #[cfg(test)]
 mod tests;
@@ -22,6 +26,10 @@ const BUFFER_BYTES: u64 = 2_600_000;
 const FULL_PERIODS: u32 = 5;
 /// That is remembered for longer than cubic needs to fill a queue again.
 const FULL_US: u64 = 20_000_000;
+/// The connections come back if the rate has been too low without them for this many periods.
+const SLOW_PERIODS: u32 = 5;
+/// Evidence of packet loss is trusted for this long.
+const LOSSY_US: u64 = 60_000_000;
 /// The intervals below count a shorter round trip as this long.
 const ROUND_TRIP_US_MIN: u64 = 20_000;
 /// The length of a measurement, and the time for a handshake and slow start, in round trips.
@@ -70,7 +78,40 @@ struct Measurement {
 impl Measurement {
     /// The connections are limited by their send buffers, and not by packet loss.
     fn has_full_buffers(&self) -> bool {
-        self.bytes_per_ms * self.round_trip_us / 1_000 >= self.connections as u64 * BUFFER_BYTES
+        self.window_bytes() >= BUFFER_BYTES
+    }
+
+    /// The connections are limited by packet loss, which may be random or come from a full path.
+    fn has_small_windows(&self) -> bool {
+        self.window_bytes() < BUFFER_BYTES / 2
+    }
+
+    fn window_bytes(&self) -> u64 {
+        self.bytes_per_ms * self.round_trip_us / 1_000 / self.connections.max(1) as u64
+    }
+
+    /// Whether the connections that were added `since` have brought this much of a proportional gain.
+    fn has_gained(&self, eighths: u64, since: Self) -> bool {
+        let (old, new) = (since.connections as u64, self.connections as u64);
+        self.bytes_per_ms * 8 * old > since.bytes_per_ms * ((8 - eighths) * old + eighths * new)
+    }
+}
+
+/// The link has given up connections because of a queue. If that was real, the others speed up.
+#[derive(Debug)]
+struct Reduction {
+    before: Measurement,
+    /// Rises with each period in which they have not, and falls with any other.
+    slow_periods: u32,
+}
+
+impl Reduction {
+    fn observe(&mut self, present: Measurement) {
+        let proportional_percent = 100 * present.connections / self.before.connections;
+        let expected_percent = (proportional_percent as u64 * 3 / 2).min(65);
+        let is_slow = present.has_small_windows()
+            && 100 * present.bytes_per_ms < expected_percent * self.before.bytes_per_ms;
+        self.slow_periods = self.slow_periods.saturating_add_signed(if is_slow { 1 } else { -1 });
     }
 }
 
@@ -94,7 +135,9 @@ impl Congestion {
             self.until = Time(now.0 + FULL_US);
         }
         let in_flight = present.bytes_per_ms * base_us.max(ROUND_TRIP_US_MIN) / 1_000;
-        self.needed = (2 * in_flight).div_ceil(BUFFER_BYTES).clamp(1, BUSY_MIN as u64) as usize;
+        let needed = (2 * in_flight).div_ceil(BUFFER_BYTES).max(1) as usize;
+        // The effect of a smaller reduction could not be told from noise.
+        self.needed = if needed <= BUSY_MIN / 2 { needed } else { BUSY_MIN };
         let has_changed = self.steady.0.abs_diff(present.round_trip_us) > self.steady.0 / 16;
         if has_changed || present.has_full_buffers() {
             self.steady = (present.round_trip_us, now);
@@ -119,6 +162,9 @@ pub struct Growth {
     /// TCP's round trip without a queue of our own.
     base_us: Option<u64>,
     congestion: Congestion,
+    reduction: Option<Reduction>,
+    /// Until then, small windows are put down to random loss, whatever the round trip is.
+    lossy_until: Time,
     period: Period,
     /// New connections are not judged before this.
     ramp_end: Time,
@@ -203,25 +249,52 @@ impl Growth {
             bytes_per_ms: (load.sent_bytes - self.period.sent_bytes) * 1_000 / elapsed_us,
             round_trip_us: self.period.lowest_round_trip_us.unwrap_or(0),
         };
-        if let Some(before) = trial {
-            // The last useful step overshoots, so an eighth of the proportional gain is enough.
-            let (old, new) = (before.connections as u64, present.connections as u64);
-            if present.bytes_per_ms * 8 * old <= before.bytes_per_ms * (7 * old + new) {
-                self.target = before.connections;
-                self.pause_us = (2 * self.pause_us).clamp(PAUSE_US_MIN, PAUSE_US_MAX);
-                self.pause_end = Time(now.0 + self.pause_us);
-                return;
-            }
-            self.pause_us = 0;
-            // If the round trip has changed, a busy CPU may have recovered during the trial.
-            let change_us = before.round_trip_us.abs_diff(present.round_trip_us);
-            // Without full buffers, the gain may have been taken from other traffic.
-            let was_too_small = before.connections <= BUSY_MIN && before.has_full_buffers();
-            if was_too_small && change_us <= before.round_trip_us / 16 {
-                // The path was not full, so any delay came from a new route.
-                self.set_route(before.round_trip_us.min(present.round_trip_us));
-            }
+        if trial.is_some_and(|before| !self.judge_trial(before, present, now)) {
+            return;
         }
+        self.reduction.take_if(|it| it.before.connections <= present.connections);
+        if let Some(reduction) = &mut self.reduction {
+            reduction.observe(present);
+        }
+        if let Some(failed) = self.reduction.take_if(|it| it.slow_periods >= SLOW_PERIODS) {
+            self.target = failed.before.connections;
+            return self.set_lossy(now);
+        }
+        let is_lossy = now < self.lossy_until && present.has_small_windows();
+        let may_grow = is_lossy || self.follow_queue(present, now);
+        if may_grow && now >= self.pause_end {
+            self.target = (self.target * 3 / 2).max(2).min(self.connections_max);
+            self.trial = (self.target > present.connections).then_some(present);
+        }
+    }
+
+    /// Returns whether the added connections stay.
+    fn judge_trial(&mut self, before: Measurement, present: Measurement, now: Time) -> bool {
+        // The last useful step overshoots, so an eighth of the proportional gain is enough.
+        if !present.has_gained(1, before) {
+            self.target = before.connections;
+            self.pause_us = (2 * self.pause_us).clamp(PAUSE_US_MIN, PAUSE_US_MAX);
+            self.pause_end = Time(now.0 + self.pause_us);
+            return false;
+        }
+        (self.pause_us, self.reduction) = (0, None);
+        // If the round trip has changed, a busy CPU may have recovered during the trial.
+        let change_us = before.round_trip_us.abs_diff(present.round_trip_us);
+        // Without full buffers, the gain may have been taken from other traffic.
+        let was_too_small = before.connections <= BUSY_MIN && before.has_full_buffers();
+        if was_too_small && change_us <= before.round_trip_us / 16 {
+            // The path was not full, so any delay came from a new route.
+            self.set_route(before.round_trip_us.min(present.round_trip_us));
+        }
+        let is_proportional = before.connections >= BUSY_MIN && present.has_gained(6, before);
+        if is_proportional && present.has_small_windows() {
+            self.set_lossy(now);
+        }
+        true
+    }
+
+    /// Gives up connections while there is a queue. Returns whether more may be tried.
+    fn follow_queue(&mut self, present: Measurement, now: Time) -> bool {
         self.congestion.observe(present, self.base_us.unwrap_or(0), now);
         if self.congestion.is_delay_constant(now) {
             self.set_route(present.round_trip_us);
@@ -229,21 +302,28 @@ impl Growth {
         let (base_us, minimum) = (self.base_us.unwrap_or(0), self.minimum(now));
         let queue_us = present.round_trip_us.saturating_sub(base_us + JITTER_US);
         let is_at_minimum = self.target <= minimum;
-        let may_grow = if minimum < BUSY_MIN.min(self.connections_max) {
+        if minimum < BUSY_MIN.min(self.connections_max) {
             if self.congestion.periods > 0 && !is_at_minimum {
-                self.target = minimum.max(self.target * 3 / 4);
+                self.reduce(minimum.max(self.target * 3 / 4), present);
             }
-            is_at_minimum && present.has_full_buffers()
-        } else {
-            if queue_us > base_us / 2 && !is_at_minimum {
-                self.target -= (self.target / 8).max(1);
-            }
-            queue_us <= base_us / 5 || is_at_minimum
-        };
-        if may_grow && now >= self.pause_end {
-            self.target = (self.target * 3 / 2).max(2).min(self.connections_max);
-            self.trial = (self.target > present.connections).then_some(present);
+            return is_at_minimum && present.has_full_buffers();
         }
+        if queue_us > base_us / 2 && !is_at_minimum {
+            self.reduce(self.target - (self.target / 8).max(1), present);
+            return false;
+        }
+        queue_us <= base_us / 5 || is_at_minimum || present.has_small_windows()
+    }
+
+    /// Waits while the last step is in doubt.
+    fn reduce(&mut self, target: usize, before: Measurement) {
+        if self.reduction.get_or_insert(Reduction { before, slow_periods: 0 }).slow_periods == 0 {
+            self.target = target;
+        }
+    }
+
+    fn set_lossy(&mut self, now: Time) {
+        (self.lossy_until, self.congestion) = (Time(now.0 + LOSSY_US), Congestion::default());
     }
 
     fn set_route(&mut self, round_trip_us: u64) {

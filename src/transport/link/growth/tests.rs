@@ -1,5 +1,8 @@
 //! The controller on a model of a path: fixed windows, a bottleneck, and a queue before it.
 
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
+
 use super::*;
 
 struct Model {
@@ -184,4 +187,48 @@ fn a_lossy_path_gets_its_connections_back_after_its_route_has_become_longer() {
     model.round_trip_ms = 150;
     model.run(600, saturated);
     assert_eq!(model.run(600, saturated), 32);
+}
+
+/// Random loss limits each connection to about `window_kb`, and a busy CPU adds up to `noise_ms` to
+/// the round trip. Returns the mean of the connections in use, to which the rate is proportional.
+fn connections_under_loss(round_trip_ms: u64, window_kb: u64, noise_ms: u64, seed: u64) -> u64 {
+    let (mut growth, mut random) = (Growth::new(32), SmallRng::seed_from_u64(seed));
+    let (mut open, mut sent_bytes, mut window_percent, mut delay_ms) = (0, 0, 100, round_trip_ms);
+    let step = |now_ms: u64| {
+        if now_ms.is_multiple_of(100) {
+            window_percent = random.gen_range(80..=120);
+            delay_ms = round_trip_ms + random.gen_range(noise_ms / 2..=noise_ms);
+        }
+        let in_use = open.min(growth.target()) as u64;
+        sent_bytes += 5 * in_use * window_kb * 10 * window_percent / delay_ms;
+        let load = Load {
+            connections: open,
+            is_starved: in_use > 0,
+            sent_bytes,
+            tcp_round_trip_us: Some(delay_ms * 1_000),
+            round_trip_ms,
+        };
+        for _ in 0..growth.request(load, Time(now_ms * 1_000)) {
+            growth.arrived();
+            open += 1;
+        }
+        in_use
+    };
+    let used: Vec<u64> = (5..200_000).step_by(5).map(step).skip(4_000).collect();
+    used.iter().sum::<u64>() / used.len() as u64
+}
+
+#[test]
+fn a_noisy_round_trip_does_not_cost_a_lossy_path_its_connections() {
+    for round_trip_ms in [10, 40, 80, 150] {
+        for window_kb in [20, 100, 300, 700] {
+            for noise_ms in [0, 10, 30, 60] {
+                for seed in 0..3 {
+                    let used = connections_under_loss(round_trip_ms, window_kb, noise_ms, seed);
+                    let case = (round_trip_ms, window_kb, noise_ms, seed);
+                    assert!(used >= 29, "{used} connections for {case:?}");
+                }
+            }
+        }
+    }
 }
