@@ -1,5 +1,6 @@
 //! The open log: its life from `open` to `close`, and the way of a write to the disk.
 
+use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use super::record::{
 use super::room::RoomLeft;
 use super::recovery::{self, Checkpoint, Found};
 use super::segment::{self, Segment, RECORDS_START};
+use super::spares::Spares;
 use super::{DiskOptions, Durability, Prepare};
 use crate::ids::{Level, MemberId, ProcessId};
 use crate::types::members::ShardId;
@@ -55,6 +57,7 @@ pub struct DiskLog {
     files: Arc<dyn FileSystem>,
     shared: Arc<Shared>,
     snapshots: SnapshotStore,
+    spares: Spares,
     /// Declared before the lock: its thread ends before another process may open the directory.
     preparer: Preparer,
     meta: Meta,
@@ -126,7 +129,8 @@ impl DiskLog {
         files.create_directory(directory).map_err(|e| DiskError::io("create", directory, e))?;
         let lock = take_lock(&*files, directory)?;
         let directory = Directory::open(&*files, directory)?;
-        let (meta, found) = meta_and_log(&*files, &directory, &options)?;
+        let spares = Spares::new(directory.clone(), options.segment_bytes);
+        let (meta, found) = meta_and_log(&*files, &directory, &spares, &options)?;
         if let Err(error) = directory.make_private() {
             let path = directory.path.display();
             log::warn!("durable log: cannot restrict the permissions of {path}, so other users may have access: {error}");
@@ -134,6 +138,7 @@ impl DiskLog {
         let opening = meta.incarnation;
         let workshop = Workshop {
             directory: directory.clone(),
+            spares: spares.clone(),
             segment_bytes: options.segment_bytes,
             spare_bytes: growth::first_bytes(options.segment_bytes),
             incarnation: opening,
@@ -146,18 +151,19 @@ impl DiskLog {
         let index = std::mem::take(&mut found.index);
         let (first_index, last_index) = (index.first_index(), index.last_index());
         let shared = Arc::new(Shared::new(directory, index));
-        let (snapshots, state) = SnapshotStore::recover(shared.directory.clone(), options.segment_bytes, found.is_compacted())?;
+        let (snapshots, state) = SnapshotStore::recover(shared.directory.clone(), spares.clone(), options.segment_bytes, found.is_compacted())?;
         let recovered = recovered(&found, &shared, state, options.memory_tail_bytes)?;
         let length = |number| recovery::length(&shared.directory, &[number]);
         let lengths = SegmentLengths::recover(options.segment_bytes, (found.first_segment, found.segment.number), length)?;
         let workshop = Workshop { spare_bytes: lengths.of(found.segment.number + 1), ..workshop };
         let preparer = Preparer::start(workshop, options.prepare, found.segment.number + 1)?;
         if found.first_segment > 1 {
-            preparer.remove_before(found.first_segment);
+            preparer.remove_before(found.first_segment, 0);
         }
         let log = DiskLog {
             shared,
             snapshots,
+            spares,
             preparer,
             meta,
             meta_file,
@@ -359,7 +365,7 @@ impl DiskLog {
                 self.checkpoints.clear();
                 self.first_segment = segment;
                 self.shared.close_before(segment);
-                self.preparer.remove_before(segment);
+                self.preparer.remove_before(segment, 0);
             }
         }
         writes.iter().filter_map(|write| write.cut).for_each(|index| self.cut(index.0));
@@ -385,8 +391,10 @@ impl DiskLog {
         (self.first_index, self.first_segment) = (index + 1, segment);
         self.shared.index.write().cut((index, term));
         self.shared.close_before(segment);
+        // The next compaction is due after as many segments as lie between two checkpoints.
+        let spares_wanted = self.checkpoints.get(1).map_or(0, |next| (next.segment - segment) as usize);
         match self.snapshots.ensure_state_file() {
-            Ok(()) => self.preparer.remove_before(segment),
+            Ok(()) => self.preparer.remove_before(segment, spares_wanted),
             Err(reason) => log::warn!("old segments stay until the next compaction: {reason}"),
         }
     }
@@ -507,6 +515,7 @@ impl DiskLog {
     /// A record that is larger than a segment gets a longer one.
     fn grow_to(&mut self, bytes: u64) -> Result<(), DiskError> {
         if bytes > self.capacity {
+            self.spares.free_up(bytes - self.capacity);
             let segment = &self.segment;
             segment.file.allocate(bytes).map_err(|e| DiskError::io("reserve space for", &segment.path, e))?;
             self.capacity = bytes;
@@ -522,7 +531,9 @@ impl DiskLog {
             return Ok(());
         }
         let segment = &self.segment;
-        segment.file.write_at(&encoder.slices(), self.offset).map_err(|e| DiskError::io("write", &segment.path, e))?;
+        let mut slices = encoder.slices();
+        slices.extend(padding(self.offset, self.offset + bytes, self.capacity));
+        segment.file.write_at(&slices, self.offset).map_err(|e| DiskError::io("write", &segment.path, e))?;
         encoder.clear();
         self.offset += bytes;
         self.unsynced_bytes += bytes;
@@ -568,6 +579,14 @@ impl DiskLog {
         self.capacity = self.lengths.of(self.segment.number);
         Ok(())
     }
+}
+
+/// Zeros for the rest of a page that the write from `start` to `end` begins. In a reused segment, the kernel would otherwise
+/// first read that page from the disk.
+fn padding(start: u64, end: u64, capacity: u64) -> Option<IoSlice<'static>> {
+    static ZEROS: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
+    let bytes = end.next_multiple_of(PAGE_BYTES).min(capacity).saturating_sub(end);
+    (page_start(end) >= start && bytes > 0).then(|| IoSlice::new(&ZEROS[..bytes as usize]))
 }
 
 fn page_start(offset: u64) -> u64 {
@@ -635,6 +654,7 @@ pub(super) fn take_lock(files: &dyn FileSystem, directory: &Path) -> Result<Box<
 fn meta_and_log(
     files: &dyn FileSystem,
     directory: &Directory,
+    spares: &Spares,
     options: &DiskOptions,
 ) -> Result<(Meta, Option<Found>), DiskError> {
     let expected = Meta::expected(options);
@@ -681,6 +701,7 @@ fn meta_and_log(
     let format = found.as_ref().map_or(expected.format, |found| kept.unwrap_or(found.format()));
     let opened = Meta { format, incarnation, ..expected.clone() };
     let written = if found.is_some() { &opened } else { &expected };
+    spares.recover(found.as_ref().map_or(1, |found| found.first_segment))?;
     written.write(directory)?;
     Ok((opened, found))
 }

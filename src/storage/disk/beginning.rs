@@ -10,8 +10,8 @@
 
 use super::directory::Directory;
 use super::error::DiskError;
-use super::files::OpenMode;
 use super::segment::{self, Scanner, Segment, RECORDS_START};
+use super::spares::Spares;
 use crate::storage::snapshot::{is_snapshot_file, STATE};
 
 /// The numbers of the log's segments, ascending and without a gap.
@@ -83,38 +83,27 @@ fn nothing_before(directory: &Directory, segment: &Segment) -> Result<DiskError,
 #[derive(Default)]
 pub(super) struct Obsolete {
     numbers: Vec<u32>,
+    spares_wanted: usize,
 }
 
 impl Obsolete {
     /// All before `first`, which begins with a log start or a checkpoint that is synced.
-    pub fn before(directory: &Directory, first: u32) -> Self {
+    pub fn before(directory: &Directory, first: u32, spares_wanted: usize) -> Self {
         let found = all_numbers(directory).map(|mut numbers| {
             numbers.retain(|&number| number < first);
-            Self { numbers }
+            Self { numbers, spares_wanted }
         });
         found.unwrap_or_else(|error| given_up(&error))
     }
 
     /// Removes one of them; false where none is left.
-    pub fn remove_one(&mut self, directory: &Directory) -> bool {
+    pub fn remove_one(&mut self, spares: &Spares) -> bool {
         let Some(number) = self.numbers.pop() else { return false };
-        if let Err(error) = remove(directory, number) {
+        if let Err(error) = spares.retire(number, self.spares_wanted) {
             *self = given_up(&error);
         }
         !self.numbers.is_empty()
     }
-}
-
-/// Frees the space in steps. Otherwise a run of removals keeps the disk from the log's syncs.
-fn remove(directory: &Directory, number: u32) -> Result<(), DiskError> {
-    let name = segment::name(number);
-    // A process that is out of descriptors can still remove the segment in one step.
-    let file = directory.file(&name, OpenMode::Existing).ok();
-    directory.remove(&name)?;
-    if let Some(file) = file {
-        file.shrink_if_unused();
-    }
-    Ok(())
 }
 
 /// They cost room and nothing else.

@@ -79,8 +79,12 @@ pub trait LogFile: Send + Sync {
     fn length(&self) -> io::Result<u64>;
     /// Which file this is.
     fn identity(&self) -> io::Result<FileIdentity>;
-    /// Protects the file from [`Self::shrink_if_unused`] on other handles, in any process, until this one is closed.
+    /// Protects the file from reuse and from [`Self::shrink_if_unused`] on other handles, in any process, until this one is closed.
     fn pin(&self) {}
+    /// Whether the file has one name, and no handle pins it. Call it on a handle that does not.
+    fn is_unshared(&self) -> bool {
+        false
+    }
     /// Called before closing. If the file has no name and no other handle pins it, frees its space in synced steps:
     /// freeing gigabytes in one transaction of the file system would delay the log's syncs.
     fn shrink_if_unused(&self) {}
@@ -340,6 +344,13 @@ impl LogFile for RealFile {
     fn pin(&self) {
         // A file system without locks also refuses the lock that shrinking needs.
         let _ = rustix::fs::flock(&self.file, FlockOperation::NonBlockingLockShared);
+    }
+
+    fn is_unshared(&self) -> bool {
+        // Closing the handle would not unlock it if a forked child has a copy.
+        let probe = [FlockOperation::NonBlockingLockExclusive, FlockOperation::Unlock];
+        self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 1)
+            && probe.into_iter().all(|operation| rustix::fs::flock(&self.file, operation).is_ok())
     }
 
     fn shrink_if_unused(&self) {

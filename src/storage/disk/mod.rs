@@ -12,6 +12,7 @@
 //! segment-0000000001.log    records from byte 4096 on, up to `segment_bytes`; a larger record has a
 //! segment-0000000002.log    segment of its own, longer than the others
 //! spare.log                 is to become the next segment
+//! spare-0000000001.log      a compacted segment that waits to be reused (`spares.rs`)
 //! SYNCED                    how far the log is known to be synced (`integrity/mark.rs`)
 //! STATE, state-*            the snapshot (`../snapshot/durable.rs`)
 //! ```
@@ -45,6 +46,7 @@ mod recovery;
 mod room;
 mod segment;
 pub mod simulated;
+mod spares;
 pub mod survey;
 #[cfg(test)]
 mod tests;
@@ -58,6 +60,7 @@ pub use error::DiskError;
 pub use files::{FileSystem, RealFiles};
 pub(crate) use reassign::reassign_unused;
 pub use room::RoomLeft;
+pub(super) use spares::Spares;
 pub use directory::layout::{check_layout, group_directory, logged_groups, make_private, RESTORE_DIRECTORY};
 pub use directory::presence::Presence;
 #[allow(deprecated)]

@@ -32,6 +32,7 @@ use super::files::{LogFile, OpenMode};
 use super::integrity::{Mark, MarkFile, Scrubber};
 use super::room::{Room, RoomLeft};
 use super::segment::{self, Segment};
+use super::spares::Spares;
 use super::Prepare;
 
 /// The file that is to become a segment; a recycled one waits under this name too.
@@ -50,6 +51,7 @@ const FREE_SPACE_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(super) struct Workshop {
     pub directory: Directory,
+    pub spares: Spares,
     pub segment_bytes: u64,
     /// The length of the segment that is made next.
     pub spare_bytes: u64,
@@ -65,8 +67,8 @@ enum Request {
     Finish,
     /// Sync a full segment.
     Sync(Segment),
-    /// Remove the segments before this one.
-    RemoveBefore(u32),
+    /// Remove the segments before this one, and keep up to this many spares.
+    RemoveBefore(u32, usize),
     /// Record how far the log is synced.
     Mark(Mark),
 }
@@ -219,13 +221,12 @@ impl Preparer {
 
     /// The segment `first` begins with a log start or a checkpoint that is synced: removes those before it, in the background
     /// where there is a thread.
-    pub fn remove_before(&self, first: u32) {
+    pub fn remove_before(&self, first: u32, spares_wanted: usize) {
         match self.thread {
-            Some(_) => self.request(Request::RemoveBefore(first)),
+            Some(_) => self.request(Request::RemoveBefore(first, spares_wanted)),
             None => {
-                let directory = &self.workshop.directory;
-                let mut obsolete = Obsolete::before(directory, first);
-                while obsolete.remove_one(directory) {}
+                let mut obsolete = Obsolete::before(&self.workshop.directory, first, spares_wanted);
+                while obsolete.remove_one(&self.workshop.spares) {}
             }
         }
     }
@@ -256,7 +257,7 @@ impl Drop for Preparer {
 impl Workshop {
     /// Makes a segment ready at once, without zeros.
     pub fn make(&self, number: u32) -> Result<Segment, DiskError> {
-        let spare = self.spare()?;
+        let spare = self.spare_to_fill().0?;
         self.finish(number, spare)
     }
 
@@ -279,10 +280,15 @@ impl Workshop {
         Ok(file)
     }
 
-    /// The same, and from where on it is to be filled: nowhere, if zeros would use up the space that is reserved for records.
+    /// The same, and from where on it is to be filled: nowhere, if zeros would use up the space that is reserved for records,
+    /// or if it is a compacted segment.
     fn spare_to_fill(&self) -> (Result<Arc<dyn LogFile>, DiskError>, u64) {
+        let is_reused = match self.spares.take(SPARE_NAME) {
+            Ok(is_reused) => is_reused,
+            Err(error) => return (Err(error), self.spare_bytes),
+        };
         let spare = self.spare();
-        let is_to_fill = spare.as_ref().is_ok_and(|file| file.is_overwritten_in_place());
+        let is_to_fill = !is_reused && spare.as_ref().is_ok_and(|file| file.is_overwritten_in_place());
         (spare, if is_to_fill { 0 } else { self.spare_bytes })
     }
 
@@ -364,15 +370,15 @@ impl Worker {
                 Request::Fill => self.fill(),
                 Request::Finish => {
                     let current = self.current.take().expect("asked for after it was begun");
-                    let file = current.file.or_else(|_| self.workshop.spare());
+                    let file = current.file.or_else(|_| self.workshop.spare_to_fill().0);
                     let segment = file.and_then(|file| self.workshop.finish(current.number, file));
                     if answers.send(segment).is_err() {
                         return;
                     }
                 }
                 Request::Sync(full) => Sealing::sync(&self.sealing, &full),
-                Request::RemoveBefore(first) => {
-                    self.obsolete = Obsolete::before(&self.workshop.directory, first);
+                Request::RemoveBefore(first, spares_wanted) => {
+                    self.obsolete = Obsolete::before(&self.workshop.directory, first, spares_wanted);
                     self.scrubber.set_first(first);
                 }
                 Request::Mark(mark) => {
@@ -392,7 +398,7 @@ impl Worker {
             match inbox.try_recv() {
                 Ok(request) => return Some(request),
                 Err(TryRecvError::Disconnected) => return None,
-                Err(TryRecvError::Empty) if self.obsolete.remove_one(&self.workshop.directory) => {}
+                Err(TryRecvError::Empty) if self.obsolete.remove_one(&self.workshop.spares) => {}
                 Err(TryRecvError::Empty) => match inbox.recv_timeout(self.scrub()) {
                     Err(RecvTimeoutError::Timeout) => {}
                     request => return request.ok(),
@@ -410,9 +416,10 @@ impl Worker {
 
     /// A file system that does not tell has none to warn of.
     fn look_at_room(&mut self) {
-        let Workshop { directory, segment_bytes, .. } = &self.workshop;
+        let Workshop { directory, spares, segment_bytes, .. } = &self.workshop;
         self.room_looked_at = Instant::now();
-        let Some(free_bytes) = directory.free_bytes() else { return };
+        spares.keep_reserve();
+        let Some(free_bytes) = directory.free_bytes().map(|free| free.saturating_add(spares.bytes())) else { return };
         self.room_left.set_free_bytes(free_bytes);
         let seconds_left = self.room_left.seconds();
         self.room.is_cut = self.room_left.is_cut();

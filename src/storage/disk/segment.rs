@@ -32,7 +32,20 @@ pub(super) fn path(directory: &Path, segment: u32) -> PathBuf {
 
 /// The segment's number, from 1 on, when `name` is a segment's.
 pub(super) fn parse_name(name: &str) -> Option<u32> {
-    let digits = name.strip_prefix("segment-")?.strip_suffix(".log")?;
+    number_after("segment-", name)
+}
+
+/// The name of a compacted segment that waits to be reused.
+pub(super) fn spare_name(segment: u32) -> String {
+    format!("spare-{segment:010}.log")
+}
+
+pub(super) fn parse_spare_name(name: &str) -> Option<u32> {
+    number_after("spare-", name)
+}
+
+fn number_after(prefix: &str, name: &str) -> Option<u32> {
+    let digits = name.strip_prefix(prefix)?.strip_suffix(".log")?;
     (digits.len() == 10).then(|| digits.parse().ok()).flatten().filter(|&number| number > 0)
 }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 use rustix::io::Errno;
@@ -43,6 +43,8 @@ struct Disk {
     /// And whether they are durable.
     directories: BTreeMap<PathBuf, bool>,
     locks: BTreeMap<PathBuf, u64>,
+    /// By file. Each handle that pins it holds a clone.
+    pins: BTreeMap<u64, Arc<()>>,
     faults: Faults,
     /// Operations so far that change something.
     operations: u64,
@@ -560,7 +562,7 @@ impl OpenDirectory for SimulatedDirectory {
                 disk.create(&path)
             }
         };
-        Ok(Arc::new(SimulatedFile { disk: self.disk.clone(), file, boot: disk.boot }))
+        Ok(Arc::new(SimulatedFile { disk: self.disk.clone(), file, boot: disk.boot, pin: OnceLock::new() }))
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
@@ -622,6 +624,7 @@ struct SimulatedFile {
     disk: Arc<Mutex<Disk>>,
     file: u64,
     boot: u64,
+    pin: OnceLock<Arc<()>>,
 }
 
 /// The disk, unless the power failed since a handle was opened at `boot`.
@@ -727,5 +730,13 @@ impl LogFile for SimulatedFile {
 
     fn identity(&self) -> io::Result<FileIdentity> {
         self.disk().map(|_| FileIdentity(0, self.file))
+    }
+
+    fn pin(&self) {
+        self.pin.get_or_init(|| self.disk.lock().pins.entry(self.file).or_default().clone());
+    }
+
+    fn is_unshared(&self) -> bool {
+        self.disk.lock().pins.get(&self.file).is_none_or(|pin| Arc::strong_count(pin) == 1)
     }
 }

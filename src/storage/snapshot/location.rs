@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::ids::{LogIndex, PartitionId};
-use crate::storage::disk::DiskError;
+use crate::storage::disk::{DiskError, Spares};
 
 use super::durable::DurableFiles;
 use super::part::PartFile;
@@ -17,7 +17,7 @@ const TEMPORARY_RESERVE_BYTES: u64 = 64 << 20;
 const RESERVE_GROWTH: u64 = 4;
 
 pub(super) enum Location {
-    DataDirectory { files: DurableFiles, segment_bytes: u64 },
+    DataDirectory { files: DurableFiles, spares: Spares, segment_bytes: u64 },
     SpillDirectory(PathBuf),
     Memory,
 }
@@ -48,7 +48,8 @@ impl Location {
     /// Fails unless `more` bytes fit, which bring a snapshot to `total` bytes.
     pub fn check_space(&self, more: u64, total: u64) -> Result<(), String> {
         let (path, free, least, setting) = match self {
-            Self::DataDirectory { files, segment_bytes } => {
+            Self::DataDirectory { files, spares, segment_bytes } => {
+                spares.free_up(more.saturating_add(RESERVE_GROWTH * segment_bytes));
                 let directory = files.directory();
                 (&directory.path, directory.free_bytes(), *segment_bytes, "raft.data_dir")
             }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::ids::PartitionId;
-use crate::storage::disk::{Directory, DiskError};
+use crate::storage::disk::{Directory, DiskError, Spares};
 use crate::types::host_state::KeptState;
 use crate::types::snapshot::{Draft, GapTask, Job, Manifest, SnapshotEvent, SnapshotId, StoreTask};
 
@@ -77,6 +77,7 @@ impl SnapshotStore {
     /// Opens the store of a locked data directory, and removes what a crash has left there.
     pub(in crate::storage) fn recover(
         directory: Directory,
+        spares: Spares,
         segment_bytes: u64,
         is_compacted: bool,
     ) -> Result<(Self, Option<KeptState>), DiskError> {
@@ -100,7 +101,7 @@ impl SnapshotStore {
             Err(error) => return Err(error),
         };
         let summary = state.as_ref().map(|state| state.summary().clone());
-        Ok((Self::new(Location::DataDirectory { files, segment_bytes }, state), summary))
+        Ok((Self::new(Location::DataDirectory { files, spares, segment_bytes }, state), summary))
     }
 
     fn new(location: Location, state: Option<StateFile>) -> Self {

@@ -18,13 +18,15 @@ use mako_raft::{Error, Host, Log, Shard};
 
 const SOON: Duration = Duration::from_secs(30);
 const LOGS: u8 = 60;
+/// The host ignores logs of this byte.
+const FILLER: u8 = u8::MAX;
 
 #[derive(Default)]
 struct Numbers(Mutex<Vec<u8>>);
 
 impl Host for Numbers {
     fn apply(&self, log: Log<'_>) -> Vec<u8> {
-        self.0.lock().unwrap().push(log.bytes[0]);
+        self.0.lock().unwrap().extend(log.bytes.first().filter(|&&it| it != FILLER));
         Vec::new()
     }
 
@@ -55,6 +57,7 @@ fn eventually<T, E: Debug>(mut attempt: impl FnMut() -> Result<T, E>) -> T {
 struct Layout {
     host: String,
     place: tempfile::TempDir,
+    reuses_segments: bool,
 }
 
 type Replica = (Shard, Arc<Numbers>);
@@ -69,7 +72,8 @@ impl Layout {
     }
 
     fn builder(&self, name: &str) -> Builder {
-        Builder::new(name).data_dir(self.data(name)).set("control_socket", "off")
+        let builder = Builder::new(name).data_dir(self.data(name)).set("control_socket", "off");
+        builder.set("log_disk_bytes", if self.reuses_segments { "1 MiB" } else { "4 GiB" })
     }
 
     fn founder(&self, name: &str) -> Builder {
@@ -106,6 +110,29 @@ fn shut_down(replicas: &[Replica]) {
     });
 }
 
+fn newest_segment(data: &Path) -> Option<PathBuf> {
+    let paths = fs::read_dir(data.join("group-0")).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.to_string_lossy().contains("/segment-")).max()
+}
+
+/// In such a segment, filler follows the zeros that end the last write.
+fn writes_over_old_records(data: &Path) -> Option<()> {
+    let bytes = fs::read(newest_segment(data)?).ok()?;
+    let end = bytes.chunks(4096).skip(1).position(|page| page.ends_with(&[0; 64]))?;
+    (end < 128 && bytes[4096 * (end + 100)..].contains(&FILLER)).then_some(())
+}
+
+/// The length of a file without what an earlier use has left in it.
+fn own_length(data: &Path, file: &Path) -> usize {
+    let synced = fs::read(data.join("group-0/SYNCED")).unwrap();
+    let offset = u32::from_le_bytes(synced[12..16].try_into().unwrap()) as usize;
+    if newest_segment(data).unwrap() == file {
+        offset
+    } else {
+        usize::MAX
+    }
+}
+
 /// Returns the configuration of `c`, which lacks the second half of the logs.
 fn prepare(layout: &Layout) -> Builder {
     let holders = ["a", "b"].map(|name| start(&layout.founder(name)).unwrap());
@@ -119,6 +146,12 @@ fn prepare(layout: &Layout) -> Builder {
     eventually(|| {
         leader.report().assessment.filter(|it| it.failure_tolerance == 1).ok_or("no third voter")
     });
+    if layout.reuses_segments {
+        eventually(|| {
+            leader.submit(0, &[FILLER; 100_000]).unwrap().wait_timeout(SOON).unwrap();
+            writes_over_old_records(&layout.data("b")).ok_or("no segment is reused")
+        });
+    }
     (0..LOGS / 2).for_each(|number| drop(write(number).unwrap()));
     holders[1].0.snapshot(SOON).unwrap();
     shut_down(&[behind]);
@@ -131,8 +164,9 @@ fn prepare(layout: &Layout) -> Builder {
 }
 
 /// What becomes of a file with these contents. `None` deletes it.
-fn damages(intact: &[u8]) -> Vec<(String, Option<Vec<u8>>)> {
-    let used = intact.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1);
+fn damages(intact: &[u8], own_length: usize) -> Vec<(String, Option<Vec<u8>>)> {
+    let used =
+        intact.iter().take(own_length).rposition(|&byte| byte != 0).map_or(0, |last| last + 1);
     let mut damages = vec![("deleted".to_owned(), None)];
     for at in [0, used / 2, used.saturating_sub(100), used.saturating_sub(1)] {
         let (mut zeroed, mut flipped) = (intact.to_vec(), intact.to_vec());
@@ -158,19 +192,33 @@ fn assert_has_all_logs(replicas: &[Replica], case: &str) {
 
 #[test]
 fn no_damage_loses_an_acknowledged_log_and_log_verify_agrees_with_the_start() {
-    let layout = Layout { host: address::own_address(), place: tempfile::tempdir().unwrap() };
+    damage_each_file(false);
+}
+
+#[test]
+fn the_same_holds_with_reused_segments() {
+    damage_each_file(true);
+}
+
+fn damage_each_file(reuses_segments: bool) {
+    let (host, place) = (address::own_address(), tempfile::tempdir().unwrap());
+    let layout = Layout { host, place, reuses_segments };
     let third = prepare(&layout);
     let data = layout.data("b");
     let folders = [data.clone(), data.join("group-0")].map(|it| fs::read_dir(it).unwrap());
     let files = folders.into_iter().flatten().map(|entry| entry.unwrap().path());
     let files: Vec<PathBuf> = files.filter(|path| path.is_file()).collect();
-    for name in ["members.yml", "LINEAGE", "META", "SYNCED", "STATE", "segment-0000000001.log"] {
+    for name in ["members.yml", "LINEAGE", "META", "SYNCED", "STATE"] {
         assert!(files.iter().any(|path| path.ends_with(name)), "{name} is not among {files:?}");
     }
-    for file in files {
+    assert_eq!(data.join("group-0/segment-0000000001.log").exists(), !reuses_segments);
+    // Without its snapshot, a compacted log needs the replica that is down here.
+    let is_log =
+        |file: &PathBuf| file.extension() == Some("log".as_ref()) || file.ends_with("SYNCED");
+    for file in files.into_iter().filter(|file| !reuses_segments || is_log(file)) {
         layout.restore("b");
         let name = file.file_name().unwrap().to_str().unwrap();
-        for (how, contents) in damages(&fs::read(&file).unwrap()) {
+        for (how, contents) in damages(&fs::read(&file).unwrap(), own_length(&data, &file)) {
             let case = format!("{name}, {how}");
             layout.restore("b");
             contents.map_or_else(|| fs::remove_file(&file), |it| fs::write(&file, it)).unwrap();

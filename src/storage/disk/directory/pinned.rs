@@ -20,6 +20,8 @@ impl PinnedDirectory {
             let mut names = directory.list()?;
             // Pinning takes a shared lock, which on `LOCK` would keep the replica from starting.
             names.retain(|name| !name.starts_with('.') && name != "LOCK");
+            // A spare segment that is pinned would not be reused.
+            names.retain(|name| !name.starts_with("spare"));
             names.sort();
             Ok(names)
         };

@@ -17,18 +17,18 @@ use crate::types::snapshot::{Draft, Job, SnapshotEvent, StoreTask};
 
 const P: PartitionId = PartitionId(3);
 
-fn payload(index: u64) -> Vec<u8> {
+pub(super) fn payload(index: u64) -> Vec<u8> {
     vec![index as u8; 900]
 }
 
 /// Entries through `last` in some segments.
-fn entries(from: u64, last: u64) -> Vec<Write> {
+pub(super) fn entries(from: u64, last: u64) -> Vec<Write> {
     let write = |index| entries_write(100 + index, vec![entry(index, 1, payload(index))]);
     (from..=last).map(write).collect()
 }
 
 /// A log that has entries through `last` could begin behind `index`.
-fn checkpoint(index: u64, last: u64) -> Write {
+pub(super) fn checkpoint(index: u64, last: u64) -> Write {
     let entries: Vec<Entry> = (index + 1..=last).map(|at| entry(at, 1, payload(at))).collect();
     let hard_state = Some(HardState { term: 1, commit: index, ..HardState::default() });
     let checkpoint = Some(Box::new(sample(index, 1)));
@@ -42,7 +42,7 @@ fn checkpoint(index: u64, last: u64) -> Write {
     }
 }
 
-fn cut(index: u64) -> Write {
+pub(super) fn cut(index: u64) -> Write {
     Write { id: 2_000 + index, cut: Some(LogIndex(index)), ..Write::default() }
 }
 
@@ -59,7 +59,7 @@ fn create_draft(log: &DiskLog, index: u64) -> SnapshotStore {
 }
 
 /// Stores a snapshot of two pieces.
-fn keep(log: &DiskLog, index: u64) -> Result<(), String> {
+pub(super) fn keep(log: &DiskLog, index: u64) -> Result<(), String> {
     let store = create_draft(log, index);
     store.append(Job(index), P, b"data")?;
     store.append(Job(index), P, &(index as u16).to_le_bytes())?;

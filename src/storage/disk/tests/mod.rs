@@ -9,3 +9,4 @@ mod log_starts;
 pub(super) mod model;
 mod real_files;
 mod round_trips;
+mod spares;

@@ -17,7 +17,8 @@ fn a_crash_leaves_the_old_or_the_new_snapshot_even_if_both_have_the_same_index()
                 files.kill_process();
                 let directory = directory(&files);
                 files.stop_at(seed / 2 + 1);
-                drop(SnapshotStore::recover(directory, SEGMENT_BYTES, false));
+                let spares = Spares::new(directory.clone(), SEGMENT_BYTES);
+                drop(SnapshotStore::recover(directory, spares, SEGMENT_BYTES, false));
             }
             files.crash(stop * 100 + seed);
             let case = format!("index {index}, stop {stop}, seed {seed}");

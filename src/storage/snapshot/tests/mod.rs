@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use crate::ids::PartitionId;
 use crate::storage::disk::simulated::{Seeded, SimulatedFiles};
-use crate::storage::disk::{Directory, FileSystem as _};
+use crate::storage::disk::{Directory, FileSystem as _, Spares};
 use crate::types::log_start::tests::sample;
 use crate::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, SnapshotId, StoreTask};
 
@@ -43,7 +43,8 @@ fn names(files: &SimulatedFiles) -> Vec<String> {
 }
 
 fn open(files: &SimulatedFiles) -> SnapshotStore {
-    SnapshotStore::recover(directory(files), SEGMENT_BYTES, false).unwrap().0
+    let spares = Spares::new(directory(files), SEGMENT_BYTES);
+    SnapshotStore::recover(directory(files), spares, SEGMENT_BYTES, false).unwrap().0
 }
 
 fn empty_store() -> (SimulatedFiles, SnapshotStore) {

@@ -481,8 +481,12 @@ impl Disk {
     pub fn lose_tail(&mut self, random: &mut Random) -> Option<bool> {
         let path = self.paths("segment-").into_iter().max()?;
         let mut bytes = self.files.contents(&path)?;
-        let (length, end) =
-            (bytes.len(), bytes.iter().rposition(|&byte| byte != 0).filter(|&end| end > 4096)?);
+        // A reused segment has old records after its own.
+        let synced = self.files.contents(&Path::new(DIRECTORY).join("SYNCED"));
+        let offset = synced.and_then(|it| it.get(12..16)?.try_into().ok());
+        let used = offset.map_or(u32::MAX, u32::from_le_bytes) as usize;
+        let last = bytes.iter().take(used).rposition(|&byte| byte != 0);
+        let (length, end) = (bytes.len(), last.filter(|&end| end > 4096)?);
         bytes.truncate(random.within(4096, end as u64) as usize);
         if random.chance(500) {
             bytes.resize(length, 0);

@@ -1,0 +1,136 @@
+//! Compacted segments that wait to be reused, under the names `spare-NUMBER.log`.
+//!
+//! Overwriting a file needs no new blocks and no journal commit, and can be twice as fast as filling
+//! a new one. Old records do not count, because the new segment has another salt.
+//!
+//! A new file is created only if there is no spare, so spares never raise the log's peak size. They
+//! count as free space, and are deleted when something else needs it. Earlier releases ignore them.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::directory::Directory;
+use super::error::DiskError;
+use super::files::OpenMode;
+use super::segment;
+
+/// Spares are kept only while this many segments would also fit, because other programs cannot
+/// delete them.
+const FREE_SEGMENTS_MIN: u64 = 5;
+
+/// Clones share the files.
+#[derive(Clone)]
+pub(in crate::storage) struct Spares {
+    directory: Directory,
+    segment_bytes: u64,
+    /// The numbers that they had as segments. The lock is not held during I/O.
+    numbers: Arc<Mutex<Vec<u32>>>,
+}
+
+impl Spares {
+    pub fn new(directory: Directory, segment_bytes: u64) -> Self {
+        Self { directory, segment_bytes, numbers: Arc::default() }
+    }
+
+    /// Finds the spares of an earlier process. One that is not older than the log belongs to a
+    /// directory that was overwritten with an old copy, so its salt could be used again.
+    pub(super) fn recover(&self, first_segment: u32) -> Result<(), DiskError> {
+        for number in self.directory.names()?.iter().filter_map(|it| segment::parse_spare_name(it))
+        {
+            if number < first_segment && self.is_reusable(&segment::spare_name(number)) {
+                self.numbers.lock().push(number);
+            } else {
+                self.delete(number);
+            }
+        }
+        self.keep_reserve();
+        Ok(())
+    }
+
+    /// Takes an obsolete segment out of the log. It is deleted if there are `wanted` spares already.
+    pub(super) fn retire(&self, number: u32, wanted: usize) -> Result<(), DiskError> {
+        let (name, count) = (segment::name(number), self.numbers.lock().len());
+        let is_kept = count < wanted
+            && !self.lacks(FREE_SEGMENTS_MIN * self.segment_bytes)
+            && self.is_reusable(&name)
+            && self.directory.rename(&name, &segment::spare_name(number)).is_ok();
+        if !is_kept {
+            return self.remove(&name);
+        }
+        self.numbers.lock().push(number);
+        Ok(())
+    }
+
+    /// Gives a spare this name. Returns false if there is none.
+    pub(super) fn take(&self, name: &str) -> Result<bool, DiskError> {
+        if self.bytes() > 0 {
+            // After a power cut, the file must not return as its former segment with other contents.
+            self.directory.sync()?;
+        }
+        while let Some(number) = self.pop() {
+            // A backup may have opened it just before it was renamed.
+            let spare = segment::spare_name(number);
+            if self.is_reusable(&spare) && self.directory.rename(&spare, name).is_ok() {
+                return Ok(true);
+            }
+            self.delete(number);
+        }
+        Ok(false)
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.numbers.lock().len() as u64 * self.segment_bytes
+    }
+
+    /// Deletes spares until the file system has this much free space, or none is left.
+    pub fn free_up(&self, bytes: u64) {
+        while self.bytes() > 0 && self.lacks(bytes) {
+            if let Some(number) = self.pop() {
+                self.delete(number);
+            }
+        }
+    }
+
+    /// Call it regularly.
+    pub(super) fn keep_reserve(&self) {
+        self.free_up(FREE_SEGMENTS_MIN * self.segment_bytes);
+    }
+
+    fn pop(&self) -> Option<u32> {
+        self.numbers.lock().pop()
+    }
+
+    fn lacks(&self, bytes: u64) -> bool {
+        self.directory.free_bytes().is_some_and(|free| free < bytes)
+    }
+
+    /// On a file system that copies on write, an old file would not reserve any space.
+    fn is_reusable(&self, name: &str) -> bool {
+        self.directory.file(name, OpenMode::Existing).is_ok_and(|file| {
+            file.length().is_ok_and(|length| length == self.segment_bytes)
+                && file.is_overwritten_in_place()
+                && file.is_unshared()
+        })
+    }
+
+    fn delete(&self, number: u32) {
+        match self.remove(&segment::spare_name(number)) {
+            // An operator may delete spares at any time.
+            Err(DiskError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {}
+            Err(error) => log::warn!("a spare segment remains until the next start: {error}"),
+            Ok(()) => {}
+        }
+    }
+
+    /// Frees the space in steps. Otherwise a run of removals keeps the disk from the log's syncs.
+    fn remove(&self, name: &str) -> Result<(), DiskError> {
+        // A process that is out of descriptors can still remove the file in one step.
+        let file = self.directory.file(name, OpenMode::Existing).ok();
+        self.directory.remove(name)?;
+        if let Some(file) = file {
+            file.shrink_if_unused();
+        }
+        Ok(())
+    }
+}
