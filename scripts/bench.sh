@@ -4,10 +4,11 @@
 #   scripts/bench.sh [OPTION]...            runs the standard suite (options of `mako-raft-bench suite`)
 #   scripts/bench.sh --long [OPTION]...     runs ten minutes of full load (options of `mako-raft-bench endure`)
 #   scripts/bench.sh --report               regenerates the report from the saved results, without measuring
+#   scripts/bench.sh --stale                lists the saved results that predate a change to the library
 #   scripts/bench.sh --tls                  compares the library's TLS record layer with that of rustls
 #   scripts/bench.sh --against COMMIT [OPTION]...
 #                                           compares the work tree with a commit in interleaved runs (options of
-#                                           `mako-raft-bench compare`); reports the differences that exceed the noise
+#                                           `mako-raft-bench compare`); fails on a regression. --short screens one cell of each kind
 #   scripts/bench.sh --wan [OPTION]... [CELL]...
 #                                           measures three replicas on an emulated wide-area network, and updates their
 #                                           rows in docs/performance.md (options of `mako-raft-bench wan`)
@@ -43,6 +44,12 @@ bench=$target/release/mako-raft-bench
 
 build_bench() { # DIRECTORY TARGET
   (cd "$1" && CARGO_TARGET_DIR=$2 cargo build --locked --quiet --release --workspace --bin mako-raft-bench)
+}
+
+# tools/library builds the shared library. With --workspace its dependencies have the same features as in the
+# CMake build, so this measures the library that is installed and reuses the same build products.
+build_library() { # DIRECTORY TARGET
+  (cd "$1" && CARGO_TARGET_DIR=$2 cargo build --locked --quiet --release --workspace --lib)
 }
 
 # Sets `cxx` to the option that adds the C++ cells, or leaves it empty.
@@ -94,8 +101,12 @@ against() { # COMMIT [OPTION]...
     || echo "The benchmark also changed between these versions, so a difference may not be caused by the library"
   build_bench . "$target"
   build_bench "$tree" "$target/against/target"
+  build_library . "$target"
+  build_library "$tree" "$target/against/target"
+  build_wan "$target/wan" "$target/release/libmako_raft.so"
+  build_wan "$target/against/wan" "$target/against/target/release/libmako_raft.so"
   "$bench" compare --before "$target/against/target/release/mako-raft-bench" --after "$bench" \
-    --data "$target" "$@"
+    --wan "$target/against/wan" "$target/wan" --data "$target" "$@"
 }
 
 # Builds the programs of ctest/wan without CMake, which would build the library too.
@@ -141,9 +152,7 @@ wan() { # [OPTION]... [CELL]...
     shift
   done
   if [ -z "$library" ]; then
-    # tools/library builds the shared library. With --workspace its dependencies have the same features as in the
-    # CMake build, so this measures the library that is installed and reuses the same build products.
-    cargo build --locked --quiet --release --workspace --lib
+    build_library . "$target"
     library=$target/release/libmako_raft.so
   fi
   build_wan "$target/wan" "$library"
@@ -158,6 +167,7 @@ case "${1-}" in
   --long) build_bench . "$target" && exec "$bench" endure "${@:2}" ;;
   --tls) build_bench . "$target" && exec "$bench" tls "${@:2}" ;;
   --wan) wan "${@:2}" ;;
+  --stale) build_bench . "$target" && exec "$bench" stale "${@:2}" ;;
   --report) build_bench . "$target" && exec "$bench" report docs "${@:2}" ;;
   *)
     build_bench . "$target"

@@ -52,6 +52,12 @@ pub enum Command {
         #[arg(value_name = "DIR", default_value = "docs")]
         folder: PathBuf,
     },
+    /// Lists the saved results that predate a change to the library; fails if there are any
+    Stale {
+        /// The directory that contains performance.json and performance/
+        #[arg(value_name = "DIR", default_value = "docs")]
+        folder: PathBuf,
+    },
     /// Compares two builds in alternating runs; fails on a regression that exceeds the noise
     Compare(CompareOptions),
     /// Compares the CPU time of the library's TLS record layer with that of rustls

@@ -18,6 +18,7 @@ mod faults;
 mod figures;
 mod floor;
 mod node;
+mod pairs;
 mod payload;
 mod progress;
 mod report;
@@ -31,6 +32,7 @@ mod usage;
 mod wan;
 mod words;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -84,10 +86,8 @@ fn obey(command: Command) -> Result<(), Wrong> {
             report::write(&folder)?;
             wan::regenerate_report(&folder)?;
         }
-        Command::Compare(options) => {
-            options.check().map_err(Wrong::Line)?;
-            compare::run(&options)?;
-        }
+        Command::Compare(options) => compare::run(&options)?,
+        Command::Stale { folder } => print_stale(&folder)?,
         Command::Failover { count } => print_failovers(count)?,
         Command::Comeback { count } => print_comebacks(count)?,
         Command::Soak { minutes } => print_soak(minutes)?,
@@ -122,6 +122,22 @@ fn print_cell(options: &RunOptions) -> Result<(), Wrong> {
     let bound_mib = cell.memory_bound_bytes() as f64 / f64::from(1 << 20);
     say!("{}", json::line(&Measured { cell: cell.describe(), bound_mib, figures: &figures }));
     Ok(())
+}
+
+fn print_stale(folder: &Path) -> Result<(), String> {
+    let mut results = [wan::measured_commits(folder)?, report::measured_commits(folder)?].concat();
+    let total = results.len();
+    if total == 0 {
+        return Err(format!("{} has no saved results", folder.display()));
+    }
+    results.retain(|(_, commit)| !report::machine::has_library_of(folder, commit));
+    for (title, commit) in &results {
+        say!("{title}: measured on {commit}");
+    }
+    match results.len() {
+        0 => Ok(()),
+        stale => Err(format!("{stale} of {total} results were not measured on this library")),
+    }
 }
 
 fn print_failovers(count: usize) -> Result<(), String> {

@@ -147,10 +147,10 @@ impl Endurance {
 
     /// Its section of the report.
     pub fn section(&self) -> String {
-        let Self { machine, date, load, bound_mib, verified, intervals, .. } = self;
+        let Self { machine, commit, date, load, bound_mib, verified, intervals, .. } = self;
         let minutes = intervals.last().map_or(0.0, |last| last.at_s / 60.0);
         let mut text = format!(
-            "Measured on {date}: {machine}.\n\
+            "Measured on {date}, at commit {commit}: {machine}.\n\
              In {} minutes of full load, every replica delivered {verified} logs in order. The load was:\n{load}.\n\n\
              | metric | first third of the run | last third | trend |\n|---|---|---|---|\n",
             (minutes * 10.0).round() / 10.0,

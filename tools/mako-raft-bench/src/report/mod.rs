@@ -51,6 +51,16 @@ pub fn write(out: &Path) -> Result<(), String> {
     Ok(())
 }
 
+/// The title and the commit of each saved table.
+///
+/// # Errors
+/// A file cannot be read.
+pub fn measured_commits(out: &Path) -> Result<Vec<(String, String)>, String> {
+    let loopback = Record::load(out)?.map(|it| ("all rows on loopback".into(), it.setting.commit));
+    let endurance = Endurance::load(&out.join(FOLDER))?.map(|it| ("endurance".into(), it.commit));
+    Ok(loopback.into_iter().chain(endurance).collect())
+}
+
 /// Whether the files that [`write`] will read can be read: better known before a long run than behind it.
 ///
 /// # Errors
@@ -86,10 +96,10 @@ pub fn probe(out: &Path) -> Result<(), String> {
 
 /// The section for the standard suite.
 fn loopback(out: &Path, Record { setting, results }: &Record) -> Result<String, String> {
-    let Setting { machine, date, seconds, warmup, repeats, .. } = setting;
+    let Setting { machine, commit, date, seconds, warmup, repeats, .. } = setting;
     let parts = [
         format!(
-            "Measured on {date}: {machine}.\n\
+            "Measured on {date}, at commit {commit}: {machine}.\n\
              Each cell ran {repeats} times for {seconds} s, after {warmup} s of warm-up.\n\n"
         ),
         tables::figures(results),

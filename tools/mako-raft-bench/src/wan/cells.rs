@@ -22,7 +22,7 @@ pub enum Scenario {
     Latency,
     FullLogLatency,
     GrowingLogLatency,
-    /// The highest rate whose p50 is within 1.2 round trips.
+    /// The highest rate whose p50 is within 1.2 round trips, after the first compaction.
     HighestRate,
     /// Saturated, beside one other TCP connection.
     SharedPath,
@@ -103,6 +103,7 @@ const PLAIN: Setup = Setup {
     snapshot_mb: 0,
     tls: false,
     durable: false,
+    compacts_early: false,
     reader: false,
     environment: &[],
 };
@@ -183,7 +184,7 @@ const LZ4: &[(&str, &str)] = &[("MAKO_RAFT_COMPRESSION", "lz4")];
 const DURABLE: Cell = Cell {
     name: "durable-off",
     scenario: Scenario::HighestRate,
-    setup: Setup { snapshot_mb: 100, tls: true, durable: true, ..TPCC.setup },
+    setup: Setup { snapshot_mb: 100, tls: true, durable: true, compacts_early: true, ..TPCC.setup },
     reference: None,
     goals: &[],
     shown: &[Throughput, Written, LeaderCpu, FollowerCpu, Idle],
@@ -192,7 +193,8 @@ const DURABLE: Cell = Cell {
 
 /// A saturated durable shard with these logs, without compression.
 const fn uncompressed(name: &'static str, logs: &'static str) -> Cell {
-    let (scenario, setup) = (Scenario::Throughput, Setup { logs, ..DURABLE.setup });
+    let (scenario, setup) =
+        (Scenario::Throughput, Setup { logs, compacts_early: false, ..DURABLE.setup });
     Cell { name, scenario, setup, shown: &[Throughput, LeaderCpu, FollowerCpu], ..DURABLE }
 }
 
@@ -246,7 +248,8 @@ pub const CELLS: &[Cell] = &[
     Cell {
         name: "loss",
         scenario: Scenario::Throughput,
-        links: links(50.0, 0.1),
+        // The emulator has normal priority, so a busy CPU makes the round trip noisy.
+        links: Links { favours_emulator: false, ..links(40.0, 0.2) },
         goals: &[median(OfBaseline, 75.0)],
         ..SATURATED
     },

@@ -91,7 +91,7 @@ impl Metric {
         self.properties().0
     }
 
-    fn is_higher_better(self) -> bool {
+    pub fn is_higher_better(self) -> bool {
         self.properties().3 == Better::Higher
     }
 

@@ -6,6 +6,7 @@
 mod baseline;
 mod cells;
 mod commits;
+pub mod compare;
 mod host_setup;
 mod metric;
 mod network;
@@ -25,8 +26,8 @@ mod work_directory;
 use crate::arguments::Wrong;
 
 use metric::Run;
-pub use options::WanOptions;
-pub use report::regenerate as regenerate_report;
+pub use options::{programs, WanOptions};
+pub use report::{measured_commits, regenerate as regenerate_report};
 use results::CellResult;
 use runner::Runner;
 #[cfg(feature = "tls")]

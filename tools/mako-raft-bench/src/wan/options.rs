@@ -9,12 +9,14 @@ use crate::arguments;
 
 use super::cells::{Cell, CELLS};
 
+pub const SECONDS: u32 = 12;
+
 /// The options of `wan`.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct WanOptions {
     /// The cells to measure [default: all]
     #[arg(value_name = "CELL", value_parser = PossibleValuesParser::new(CELLS.iter().map(|cell| cell.name)))]
-    cells: Vec<String>,
+    pub cells: Vec<String>,
     /// The directory with the programs of ctest/wan, which scripts/bench.sh --wan builds
     #[arg(long, value_name = "DIR", value_parser = programs)]
     pub programs: PathBuf,
@@ -22,7 +24,7 @@ pub struct WanOptions {
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = arguments::repeats)]
     pub runs: usize,
     /// The duration of a run
-    #[arg(long, value_name = "N", default_value_t = 12, value_parser = value_parser!(u32).range(1..=86_400))]
+    #[arg(long, value_name = "N", default_value_t = SECONDS, value_parser = value_parser!(u32).range(1..=86_400))]
     pub seconds: u32,
     /// Replaces the offered rate of the cells that have one
     #[arg(long, value_name = "MB_PER_S", value_parser = value_parser!(u32).range(5..=100_000))]
@@ -58,7 +60,8 @@ impl WanOptions {
     }
 }
 
-fn programs(directory: &str) -> Result<PathBuf, String> {
+/// Checks that the directory has the programs of ctest/wan.
+pub fn programs(directory: &str) -> Result<PathBuf, String> {
     for name in ["link_emulator", "wan_replica"] {
         arguments::program(&format!("{directory}/{name}"))
             .map_err(|error| format!("{name}: {error}; scripts/bench.sh --wan builds it"))?;

@@ -37,6 +37,12 @@ pub fn regenerate(out: &Path) -> Result<(), String> {
     Ok(())
 }
 
+/// The title and the commit of each saved row.
+pub fn measured_commits(out: &Path) -> Result<Vec<(String, String)>, String> {
+    let results: Vec<CellResult> = load(&out.join(RESULTS))?.unwrap_or_default();
+    Ok(results.into_iter().map(|it| (title(&it), it.library)).collect())
+}
+
 /// Merges `new` into the results in `out`, and regenerates the tables.
 pub fn update(out: &Path, new: Option<&CellResult>) -> Result<(), String> {
     let mut results: Vec<CellResult> = load(&out.join(RESULTS))?.unwrap_or_default();
@@ -51,8 +57,9 @@ pub fn update(out: &Path, new: Option<&CellResult>) -> Result<(), String> {
 
 /// The table of the page, with one row for each cell.
 fn summary(results: &[CellResult]) -> String {
-    let mut text =
-        String::from("| cell | runs | median (worst run) | missed goals |\n|---|---|---|---|\n");
+    let mut text = String::from(
+        "| cell | commit | runs | median (worst run) | missed goals |\n|---|---|---|---|---|\n",
+    );
     text.extend(results.iter().filter_map(summary_row));
     text + "\n" + &notes(results)
 }
@@ -76,8 +83,9 @@ fn summary_row(result: &CellResult) -> Option<String> {
     let missed: Vec<_> =
         missed.map(|goal| format!("**{}: {goal}**", goal.metric.label())).collect();
     Some(format!(
-        "| {} | {} × {seconds} s | {} | {} |\n",
+        "| {} | {} | {} × {seconds} s | {} | {} |\n",
         title(result),
+        result.library,
         runs.len(),
         figures.join(", "),
         missed.join("; ")
@@ -160,7 +168,8 @@ mod tests {
         for (run, seconds) in runs.iter_mut().zip(settling) {
             run.set(Metric::Settling, *seconds);
         }
-        CellResult { cell: cell.into(), rate, runs, seconds: 12, ..CellResult::default() }
+        let (cell, library) = (cell.into(), "abc".into());
+        CellResult { cell, library, rate, runs, seconds: 12, ..CellResult::default() }
     }
 
     #[test]
@@ -178,9 +187,9 @@ mod tests {
         let page = fs::read_to_string(&path).unwrap();
         let rows: Vec<_> = page.lines().filter(|line| line.contains("settling")).collect();
         let expected = [
-            ("| `cold-start` | 1 × 12 s | settling time 4.00 s,", "median ≤ 3 s** |"),
-            ("| `cold-start` at 120 MB/s | 1 × 12 s | settling time 1.00 s,", "|  |"),
-            ("| `failover` | 3 × 12 s | settling time 2.00 s (not settled),", "|  |"),
+            ("| `cold-start` | abc | 1 × 12 s | settling time 4.00 s,", "median ≤ 3 s** |"),
+            ("| `cold-start` at 120 MB/s | abc | 1 × 12 s | settling time 1.00 s,", "|  |"),
+            ("| `failover` | abc | 3 × 12 s | settling time 2.00 s (not settled),", "|  |"),
         ];
         assert_eq!(rows.len(), expected.len(), "{page}");
         for (row, (start, end)) in rows.iter().zip(expected) {

@@ -49,6 +49,20 @@ impl<'a> Runner<'a> {
         Ok(run)
     }
 
+    /// For two builds. Only a baseline that sets the rate is measured, and only for the first run.
+    pub fn run_at_same_rate(
+        &mut self,
+        cell: &Cell,
+        baseline: &mut Option<f64>,
+    ) -> Result<Run, String> {
+        if let (Load::Share { .. }, Some(reference), None) =
+            (cell.load, cell.reference(false), *baseline)
+        {
+            *baseline = Some(self.baseline(reference, cell)?);
+        }
+        self.measure(cell, *baseline)
+    }
+
     /// A baseline for a comparison is measured in every round. One that only sets the rate is measured once.
     fn baseline(&mut self, reference: Reference, cell: &Cell) -> Result<f64, String> {
         let known = self.baselines.iter().find(|known| {

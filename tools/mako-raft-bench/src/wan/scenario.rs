@@ -241,6 +241,9 @@ impl Trial<'_> {
 
     /// Raises the rate until it is missed twice in a row.
     fn highest_rate(&mut self, start: &Sample) -> Result<Run, String> {
+        if !self.recorder.run_until(120.0, |now| Ok(now.shard().has_compacted()))? {
+            return Err("a replica had not compacted its Raft log after 120 s".into());
+        }
         let limit_ms = SUSTAINED_ROUND_TRIPS * self.cell.links.round_trip_ms;
         let (mut best, mut rate, mut misses) = (Run::default(), FIRST_RATE, 0);
         while misses < 2 {

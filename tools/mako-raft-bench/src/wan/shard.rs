@@ -31,6 +31,8 @@ pub struct Setup {
     pub snapshot_mb: u32,
     pub tls: bool,
     pub durable: bool,
+    /// Whether the Raft log on disk is short enough to be compacted within seconds.
+    pub compacts_early: bool,
     /// Whether the last host offers read barriers.
     pub reader: bool,
     pub environment: &'static [(&'static str, &'static str)],
@@ -102,6 +104,9 @@ impl Shard {
         if setup.durable {
             command.arg("-r").arg(file("data"));
         }
+        if setup.compacts_early {
+            command.env("MAKO_RAFT_LOG_DISK_BYTES", "256MiB");
+        }
         if setup.tls {
             command.env("MAKO_RAFT_TLS_CA", self.directory.join("ca.pem"));
             command.env("MAKO_RAFT_TLS_CERT", file("pem")).env("MAKO_RAFT_TLS_KEY", file("key"));
@@ -131,6 +136,12 @@ impl Shard {
             return Err("the disk is nearly full; choose another with --data, or lower MAKO_RAFT_LOG_DISK_BYTES".into());
         }
         Ok(())
+    }
+
+    /// Whether every replica has compacted its Raft log on disk.
+    pub fn has_compacted(&self) -> bool {
+        let first_segment = |name| format!("{name}.data/group-0/segment-0000000001.log");
+        !PROCESSES.iter().any(|name| self.directory.join(first_segment(name)).exists())
     }
 
     /// Starts one TCP connection beside the link from host 0 to host 1.
