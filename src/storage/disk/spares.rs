@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::directory::Directory;
 use super::error::DiskError;
-use super::files::OpenMode;
+use super::files::{LogFile, OpenMode};
 use super::segment;
 
 /// Spares are kept only while this many segments would also fit, because other programs cannot
@@ -38,7 +38,9 @@ impl Spares {
     pub(super) fn recover(&self, first_segment: u32) -> Result<(), DiskError> {
         for number in self.directory.names()?.iter().filter_map(|it| segment::parse_spare_name(it))
         {
-            if number < first_segment && self.is_reusable(&segment::spare_name(number)) {
+            if number < first_segment
+                && self.open_if_suitable(&segment::spare_name(number)).is_some()
+            {
                 self.numbers.lock().push(number);
             } else {
                 self.delete(number);
@@ -48,12 +50,15 @@ impl Spares {
         Ok(())
     }
 
-    /// Takes an obsolete segment out of the log. It is deleted if there are `wanted` spares already.
+    /// Takes an obsolete segment out of the log. At most `wanted` spares remain.
     pub(super) fn retire(&self, number: u32, wanted: usize) -> Result<(), DiskError> {
         let (name, count) = (segment::name(number), self.numbers.lock().len());
+        for excess in (wanted..count).filter_map(|_| self.pop()) {
+            self.delete(excess);
+        }
         let is_kept = count < wanted
             && !self.lacks(FREE_SEGMENTS_MIN * self.segment_bytes)
-            && self.is_reusable(&name)
+            && self.open_if_suitable(&name).is_some()
             && self.directory.rename(&name, &segment::spare_name(number)).is_ok();
         if !is_kept {
             return self.remove(&name);
@@ -69,9 +74,10 @@ impl Spares {
             self.directory.sync()?;
         }
         while let Some(number) = self.pop() {
-            // A backup may have opened it just before it was renamed.
             let spare = segment::spare_name(number);
-            if self.is_reusable(&spare) && self.directory.rename(&spare, name).is_ok() {
+            // Only now, because no reader can open it any more.
+            let is_free = self.open_if_suitable(&spare).is_some_and(|file| file.is_unshared());
+            if is_free && self.directory.rename(&spare, name).is_ok() {
                 return Ok(true);
             }
             self.delete(number);
@@ -106,11 +112,10 @@ impl Spares {
     }
 
     /// On a file system that copies on write, an old file would not reserve any space.
-    fn is_reusable(&self, name: &str) -> bool {
-        self.directory.file(name, OpenMode::Existing).is_ok_and(|file| {
+    fn open_if_suitable(&self, name: &str) -> Option<Arc<dyn LogFile>> {
+        self.directory.file(name, OpenMode::Existing).ok().filter(|file| {
             file.length().is_ok_and(|length| length == self.segment_bytes)
                 && file.is_overwritten_in_place()
-                && file.is_unshared()
         })
     }
 

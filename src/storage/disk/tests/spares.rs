@@ -61,8 +61,12 @@ fn a_log_that_is_compacted_regularly_creates_no_file_even_after_a_restart() {
 #[test]
 fn a_log_that_was_unusually_long_keeps_only_the_spares_for_one_checkpoint() {
     let (files, mut log) = with_spares();
-    log.append(&entries(2 * SPAN + 1, 9 * SPAN)).unwrap();
-    (9..11).for_each(|number| write_span(&mut log, number).unwrap());
+    for (after, last) in [(2 * SPAN, 9 * SPAN), (9 * SPAN, 16 * SPAN)] {
+        log.append(&entries(after + 1, last)).unwrap();
+        log.append(&[checkpoint(last, last), cut(after)]).unwrap();
+    }
+    assert!(named(&files, "spare-").len() > 30);
+    write_span(&mut log, 16).unwrap();
     assert_eq!(named(&files, "spare-").len(), 5);
 }
 
