@@ -33,6 +33,8 @@ fn lives(way_ms: u64, election_ms: u64, serves_s: u64) {
     assert_eq!((world.executing(0), status(&world, 0).term), (Some(0), term), "{way_ms} ms");
     assert!(world.count(Count::Delivered) > delivered + serves_s, "{way_ms} ms: it takes logs");
 
+    let election_ms = election_ms.max(3 * 2 * way_ms);
+    assert_eq!(status(&world, 1).election_ms, election_ms);
     world.kill(0, "crash");
     let failover_ms = step_until(&mut world, 10_000, |it| it.executing(0).is_some());
     assert!(
@@ -51,7 +53,7 @@ fn a_shard_in_several_regions_forms_serves_fails_over_and_prefers() {
 }
 
 #[test]
-fn the_default_election_timeout_is_enough_while_it_is_longer_than_an_exchange() {
+fn an_election_timeout_just_above_the_round_trip_does_not_prevent_a_failover() {
     for way_ms in [25, 75, 120] {
         lives(way_ms, 300, 20);
     }

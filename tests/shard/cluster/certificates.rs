@@ -63,6 +63,7 @@ impl Authority {
         builders.map(|it| it.tls(&ca, &certificate, &key))
     }
 
+    #[allow(deprecated, reason = "the library uses ring too")]
     fn connect(&self, address: &str, name: &str, peer: Peer) -> impl Read + Write {
         let mut roots = RootCertStore::empty();
         roots.add(self.0.der().clone()).unwrap();
