@@ -153,6 +153,34 @@ fn a_witness_without_a_disk_keeps_a_bounded_log_for_a_member_whose_callback_hang
     Ok(())
 }
 
+/// Its load could still fail, and with the leader gone those entries would then be nowhere.
+#[test]
+fn a_follower_that_replays_after_a_load_keeps_the_log_for_a_slow_member() -> Checked {
+    let mut plan = bank(0, &[Disks, MixedDisks, SmallLog]);
+    (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (32 << 10, 64 << 10);
+    plan.timing.slow_member_ms = 60_000;
+    let mut world = World::new(plan, Detail::Nothing);
+    for machine in 0..3 {
+        world.machines[machine].has_disk = machine == 0;
+        world.start(machine);
+    }
+    world.expect("the leader compacts", |it| process(it, 0).holdings.start > 0)?;
+    world.kill(2, "crash");
+    world.start(2);
+    world.machines[2].defects.replay_us = Some(20_000);
+    world.with(2, |threads, _| threads.applier.set_blocked(0, true));
+    world.expect("a witness votes", |it| process(it, 2).votes() && status(it, 2).is_witness)?;
+    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
+    world.expect("its memory is doubled", |it| status(it, 2).log_bytes >= 64 << 10)?;
+    let needed = status(&world, 0).droppable.0 + 1;
+    world.with(2, |threads, _| threads.applier.set_blocked(0, false));
+    while status(&world, 2).is_witness {
+        assert!(status(&world, 2).first_in_memory.0 <= needed && world.now() < 100_000_000);
+        world.run_ms(1)?;
+    }
+    Ok(())
+}
+
 #[test]
 fn a_leader_at_level_0_without_a_majority_keeps_the_log_for_an_absent_member() -> Checked {
     let mut plan = Plan::fixed(0, &[SmallLog]);

@@ -194,7 +194,14 @@ impl Dispatcher {
     }
 
     /// The entries up to here may leave memory. The leader allows it up to `droppable`.
-    pub fn evictable_through(&self, node: &Node, droppable: LogIndex) -> LogIndex {
+    ///
+    /// `has_database` is false until a load has replayed its entries, because it may still fail.
+    pub fn evictable_through(
+        &self,
+        node: &Node,
+        droppable: LogIndex,
+        has_database: bool,
+    ) -> LogIndex {
         match node.log().has_older() {
             // They are read again when their turn comes.
             true if node.applies_from_disk() => node.persisted_and_committed(),
@@ -203,7 +210,7 @@ impl Dispatcher {
             // A witness may have the only other copy of what that member needs.
             false
                 if !node.is_leader()
-                    && self.streams.is_complete()
+                    && has_database
                     && node.level() >= Level::LOG_STARTS
                     && self.memory(Some(node)).is_doubled() =>
             {
@@ -215,15 +222,21 @@ impl Dispatcher {
 
     /// A follower grants no credit until its callbacks have freed memory. A log that is full for any
     /// other reason has an uncommitted tail, which only the leader's entries can replace.
-    pub fn refuses_appends(&self, node: &Node, history: &History, peers: &Peers) -> bool {
+    pub fn refuses_appends(
+        &self,
+        node: &Node,
+        history: &History,
+        peers: &Peers,
+        has_database: bool,
+    ) -> bool {
         let lags = || history.is_blocked() || self.held_index() < node.commit_index();
         let is_full = || self.memory(Some(node)).is_full() && lags();
         !node.is_leader() && (self.backlog.is_outpaced() || self.held.awaits_spill() || is_full())
-            || self.is_filled_for_others(node, peers)
+            || self.is_filled_for_others(node, peers, has_database)
     }
 
     /// This follower can keep no more committed entries for a slow member.
-    pub fn is_filled_for_others(&self, node: &Node, peers: &Peers) -> bool {
+    pub fn is_filled_for_others(&self, node: &Node, peers: &Peers, has_database: bool) -> bool {
         !node.is_leader()
             && !node.log().has_older()
             && self.memory(Some(node)).is_doubled()
@@ -231,13 +244,12 @@ impl Dispatcher {
             && peers
                 .leader_of(node)
                 .and_then(|it| peers.get(it))
-                .is_some_and(|it| self.must_stop(it, node))
+                .is_some_and(|it| Self::must_stop(it, node, !has_database))
     }
 
     /// Whether this follower can drop nothing, and `leader` would keep proposing. A leader without a
     /// disk or a database stops by itself, and may need a commit before anything can be dropped.
-    fn must_stop(&self, leader: &Peer, node: &Node) -> bool {
-        let is_witness = !self.streams.is_complete();
+    fn must_stop(leader: &Peer, node: &Node, is_witness: bool) -> bool {
         // An earlier release does not say whether it has a disk.
         let has_disk = leader.observations().map_or(is_witness, |it| it.has_disk);
         (is_witness || node.level() < Level::LOG_STARTS)

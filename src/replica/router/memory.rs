@@ -81,10 +81,13 @@ impl Replica {
             Retained::default()
         };
         self.history.keep_after(retained.desired);
-        let Some(node) = self.phase.node_mut().filter(|_| memory.is_nearly_full()) else {
+        if !memory.is_nearly_full() {
             return false;
-        };
-        let through = self.dispatcher.evictable_through(node, self.retention.droppable());
+        }
+        let has_database = self.has_database();
+        let Some(node) = self.phase.node_mut() else { return false };
+        let through =
+            self.dispatcher.evictable_through(node, self.retention.droppable(), has_database);
         let eviction = self.history.evict(node, through, memory.log_target(), retained);
         if let Some(limit) = eviction.dropped_desired {
             let text = format!("dropping entries that were kept for use with a snapshot: {limit}");

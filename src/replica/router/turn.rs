@@ -256,8 +256,9 @@ impl Replica {
     }
 
     pub(super) fn refuses_appends(&self) -> bool {
-        self.node()
-            .is_some_and(|node| self.dispatcher.refuses_appends(node, &self.history, &self.peers))
+        self.node().is_some_and(|node| {
+            self.dispatcher.refuses_appends(node, &self.history, &self.peers, self.has_database())
+        })
     }
 
     /// The appends that were sent before the credit ended are kept, in the memory's reserve. A

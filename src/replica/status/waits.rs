@@ -59,8 +59,16 @@ fn member_waits_for(node: &Node, view: &View) -> WaitsFor {
         _ if view.is_transferring => WaitsFor::HandOver,
         _ if node.is_leader() && !shard.has_database => WaitsFor::Database,
         _ if view.is_loading => WaitsFor::HostState,
-        _ if view.dispatcher.is_filled_for_others(node, shard.peers) => WaitsFor::SlowMember,
-        _ if view.dispatcher.refuses_appends(node, view.history, shard.peers) => {
+        _ if view.dispatcher.is_filled_for_others(node, shard.peers, shard.has_database) => {
+            WaitsFor::SlowMember
+        }
+        _ if view.dispatcher.refuses_appends(
+            node,
+            view.history,
+            shard.peers,
+            shard.has_database,
+        ) =>
+        {
             WaitsFor::Callbacks
         }
         _ if node.is_leader() && view.dispatcher.memory(Some(node)).is_full() => {
