@@ -275,6 +275,8 @@ impl Growth {
             self.target = before.connections;
             self.pause_us = (2 * self.pause_us).clamp(PAUSE_US_MIN, PAUSE_US_MAX);
             self.pause_end = Time(now.0 + self.pause_us);
+            // The earlier gain may have been the recovery from slow start.
+            self.lossy_until = now;
             return false;
         }
         (self.pause_us, self.reduction) = (0, None);

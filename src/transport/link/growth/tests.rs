@@ -153,7 +153,9 @@ fn connections_beside_one_flow(queue_ms_max: u64) -> Vec<usize> {
     let (mut growth, mut open, mut sent_bytes) = (Growth::new(32), 0, 0);
     let step = |now_ms: u64| {
         let in_use = open.min(growth.target());
-        sent_bytes += 25_000 * in_use as u64 / (in_use as u64 + 1);
+        // Slow start overshoots, so the first measurement is low and the first trial succeeds.
+        let capacity = if now_ms < 800 { 11_000 } else { 25_000 };
+        sent_bytes += capacity * in_use as u64 / (in_use as u64 + 1);
         let peak_ms = 50 + if now_ms < 100 { 0 } else { queue_ms_max };
         let drop_ms = peak_ms * 3 * (4_000_u64.saturating_sub(now_ms % 8_000)) / 40_000;
         let load = Load {
