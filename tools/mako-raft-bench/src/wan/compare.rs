@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::cells::{Cell, Scenario, CELLS};
-use super::metric::Metric;
+use super::metric::{Metric, Run};
 use super::options::{WanOptions, SECONDS};
 use super::runner::Runner;
 use super::work_directory::WorkDirectory;
@@ -50,12 +50,15 @@ pub fn case<'a>(
         let options =
             WanOptions { programs: programs[side].clone(), seconds, ..WanOptions::default() };
         let directory = WorkDirectory::new(Some(data))?;
-        let run = Runner::new(&options, directory.path()).run_at_same_rate(cell, &mut baseline)?;
+        let run = Runner::new(&options, directory.path()).run_at_same_rate(cell, &mut baseline);
+        let run = run.unwrap_or_else(Run::failed);
         match run.problems().first() {
-            // The change may be the fix for a problem of the old build.
-            Some(problem) if side == 1 => Err(problem.clone()),
-            _ => Ok(vec![run.get(metric)]),
+            Some(problem) if side == 1 => return Err(problem.clone()),
+            // The change may be the fix for it. A missing figure counts as the worst.
+            Some(problem) => say!("{}, before the change: {problem}", cell.name),
+            None => {}
         }
+        Ok(vec![run.get(metric).max(0.0)])
     };
     let show = Box::new(move |value| metric.format(value));
     let figure = Figure { name: metric.label(), show, is_higher_better: metric.is_higher_better() };
