@@ -2,6 +2,8 @@
 //!
 //! The other implementation, in memory and with crashes, is [`super::simulated`].
 
+mod in_place;
+
 use std::fs::{File, Metadata};
 use std::io::{self, IoSlice, Write};
 use std::num::NonZeroU64;
@@ -17,7 +19,7 @@ use rustix::process::{getrlimit, Resource};
 use rustix::thread::{capabilities, CapabilitySet};
 
 use super::directory::{holder, ownership};
-use super::{in_place, room};
+use super::room;
 use crate::sys::descriptors;
 
 /// Where directories of log files are. Paths are whole paths; methods may be called from any thread.

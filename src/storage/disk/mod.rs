@@ -34,7 +34,6 @@ mod directory;
 pub mod error;
 pub mod files;
 mod growth;
-mod in_place;
 mod index;
 mod integrity;
 mod prepare;
