@@ -300,7 +300,6 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
     // The leader takes a process for dead once its twin has connected.
     let counts = |it: &&Process| {
         it.lineage == leader.lineage
-            && it.has_vote()
             && it.member.is_some_and(|it| leader.status.voter_members.contains(&it))
             && world.machines[it.machine].twin.is_none()
             && !world.machines[it.machine].defects.is_disk_hung
@@ -310,8 +309,10 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
                 && can_save_as_leader(world, leader))
     };
     let voters = world.running(leader.shard).filter(counts);
-    let statuses =
-        voters.map(|it| (it, it.replica.status())).filter(|(_, status)| !status.is_witness);
+    // The cached status may not show a promotion yet.
+    let statuses = voters.map(|it| (it, it.replica.status())).filter(|(_, status)| {
+        !status.is_witness && status.member.is_some_and(|it| status.voter_members.contains(&it))
+    });
     let has_timestamps = world.shard_of(leader).has_timestamps;
     let databases: Vec<_> = statuses
         .map(|(it, status)| (it.me, it.holdings.secured(&status, has_timestamps, now)))
