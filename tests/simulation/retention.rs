@@ -395,3 +395,23 @@ fn one_stall_of_its_only_link_does_not_depose_an_idle_leader() -> Checked {
     assert_eq!((world.executing(0), status(&world, 0).term), (Some(0), term));
     Ok(())
 }
+
+#[test]
+fn a_slow_member_is_not_given_up_for_one_whose_disk_hangs() -> Checked {
+    let mut plan = Plan::fixed(0, &[Disks, MixedDisks, SmallLog]);
+    (plan.timing.slow_member_ms, plan.timing.absent_ms) = (2_000, 20_000);
+    (plan.load.gap_us, plan.load.log_bytes) = (10_000, 1_000);
+    let mut world = World::new(plan, Detail::Nothing);
+    for machine in 0..3 {
+        world.machines[machine].has_disk = machine == 2;
+        world.start(machine);
+    }
+    world.run_ms(3_000)?;
+    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(50)?;
+    world.machines[2].defects.is_disk_hung = true;
+    world.run_ms(6_000)?;
+    assert_eq!(status(&world, 0).waits_for, WaitsFor::NeededMember);
+    assert!(status(&world, 0).droppable <= status(&world, 1).delivered);
+    Ok(())
+}

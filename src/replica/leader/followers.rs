@@ -102,6 +102,7 @@ impl Followers<'_> {
             matched,
             is_awaited: peer.was_heard_as(member, self.view.now, self.silence_limit_ms()),
             is_starved: self.is_starved(peer),
+            is_starving: peer.progress.starved_ms(self.view.now) >= self.view.election_ms,
             is_dispensable: is_learner || is_witness && has_stopped || self.can_replace_hung(peer),
             has_stopped,
             // Below that level it could never be given a log start.
