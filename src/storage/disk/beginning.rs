@@ -98,6 +98,10 @@ impl Obsolete {
 
     /// Removes one of them; false where none is left.
     pub fn remove_one(&mut self, spares: &Spares) -> bool {
+        // One file at a time, because the next segment may be waiting for this thread.
+        if !self.numbers.is_empty() && spares.delete_excess(self.spares_wanted) {
+            return true;
+        }
         let Some(number) = self.numbers.pop() else { return false };
         if let Err(error) = spares.retire(number, self.spares_wanted) {
             *self = given_up(&error);

@@ -12,7 +12,7 @@ use super::write_rate::WriteRate;
 /// directory.
 const WARN_BEFORE: Duration = Duration::from_secs(600);
 /// And whatever the rate, when fewer segments than these fit.
-const SEGMENTS_FEW: u64 = 5;
+pub(super) const SEGMENTS_FEW: u64 = 5;
 
 const UNKNOWN: u64 = u64::MAX;
 

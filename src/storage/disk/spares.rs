@@ -13,11 +13,8 @@ use parking_lot::Mutex;
 use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{LogFile, OpenMode};
+use super::room::SEGMENTS_FEW;
 use super::segment;
-
-/// Spares are kept only while this many segments would also fit, because other programs cannot
-/// delete them.
-const FREE_SEGMENTS_MIN: u64 = 5;
 
 /// Clones share the files.
 #[derive(Clone)]
@@ -50,14 +47,17 @@ impl Spares {
         Ok(())
     }
 
-    /// Takes an obsolete segment out of the log. At most `wanted` spares remain.
+    /// Deletes one spare if there are more than `wanted`, and returns whether it has.
+    pub(super) fn delete_excess(&self, wanted: usize) -> bool {
+        let has_excess = self.numbers.lock().len() > wanted;
+        has_excess && self.pop().inspect(|&number| self.delete(number)).is_some()
+    }
+
+    /// Takes an obsolete segment out of the log, and keeps it if there are fewer than `wanted` spares.
     pub(super) fn retire(&self, number: u32, wanted: usize) -> Result<(), DiskError> {
         let (name, count) = (segment::name(number), self.numbers.lock().len());
-        for excess in (wanted..count).filter_map(|_| self.pop()) {
-            self.delete(excess);
-        }
         let is_kept = count < wanted
-            && !self.lacks(FREE_SEGMENTS_MIN * self.segment_bytes)
+            && !self.lacks(SEGMENTS_FEW * self.segment_bytes)
             && self.open_if_suitable(&name).is_some()
             && self.directory.rename(&name, &segment::spare_name(number)).is_ok();
         if !is_kept {
@@ -98,9 +98,9 @@ impl Spares {
         }
     }
 
-    /// Call it regularly.
+    /// Other programs cannot delete spares, so none is kept while space is low. Call it regularly.
     pub(super) fn keep_reserve(&self) {
-        self.free_up(FREE_SEGMENTS_MIN * self.segment_bytes);
+        self.free_up(SEGMENTS_FEW * self.segment_bytes);
     }
 
     fn pop(&self) -> Option<u32> {
