@@ -43,6 +43,10 @@ impl Retained {
             );
             self.discard();
         }
+        self.follow_cluster(instance);
+    }
+
+    fn follow_cluster(&mut self, instance: &Arc<Instance>) {
         let Some(cluster) = &instance.cluster else { return };
         if cluster.take_completed_backup() {
             instance.last_backup.record();
@@ -85,7 +89,7 @@ impl Retained {
     /// | `NUMBER/end`, `NUMBER/cancel` | nothing, and it is dropped. Release 0.4.0 takes `end` for a success |
     /// | `NUMBER/done` | nothing, and every shard notes that the whole backup is stored |
     pub fn answer(&mut self, path: &str, instance: &Arc<Instance>) -> Result<Answer, String> {
-        self.poll(instance);
+        self.follow_cluster(instance);
         let parse = |text: &str| text.parse::<u64>().map_err(|_| "unknown backup request");
         let (number, request) = path.split_once('/').unwrap_or((path, ""));
         let is_known = parse(number)? == self.number;

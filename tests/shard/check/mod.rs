@@ -202,15 +202,18 @@ fn a_backlog_takes_the_space_of_a_backup_that_was_not_fetched() {
         set_slow([&b], true);
         scope.spawn(|| a.assert_equal());
         wait_for("the digest", || b.host.digests.load(SeqCst) == 1);
-        let is_retained = [5_000_000, 12_000_000].map(|bytes| {
+        let spill = |bytes| {
             wait_for("a spill", || {
                 write();
                 b.shard.report().snapshot.unwrap().spilled_bytes > bytes
             });
-            post(&backup).is_some()
-        });
+        };
+        spill(5_000_000);
+        let was_retained = post(&backup).is_some();
+        spill(12_000_000);
+        wait_for("the backup to be dropped", || post(&backup).is_none());
         set_slow([&b], false);
-        assert_eq!(is_retained, [true, false]);
+        assert!(was_retained);
     });
     shut_down([&a, &b, &c]);
 }
