@@ -122,15 +122,21 @@ fn writes_over_old_records(data: &Path) -> Option<()> {
     (end < 128 && bytes[4096 * (end + 100)..].contains(&FILLER)).then_some(())
 }
 
-/// The length of a file without what an earlier use has left in it.
+/// The length of a file without what an earlier use has left in it. The records of one use have
+/// consecutive ordinals.
 fn own_length(data: &Path, file: &Path) -> usize {
-    let synced = fs::read(data.join("group-0/SYNCED")).unwrap();
-    let offset = u32::from_le_bytes(synced[12..16].try_into().unwrap()) as usize;
-    if newest_segment(data).unwrap() == file {
-        offset
-    } else {
-        usize::MAX
+    let bytes = fs::read(file).unwrap();
+    if newest_segment(data).unwrap() != file {
+        return bytes.len();
     }
+    let field = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().unwrap());
+    let (mut end, mut ordinal) = (4096, field(4096 + 24));
+    while bytes[end..].starts_with(b"MKRL") && field(end + 24) == ordinal {
+        end += 40 + (field(end + 8) as usize).next_multiple_of(8);
+        ordinal += 1;
+    }
+    assert!(end > 4096, "the newest segment has no record");
+    end
 }
 
 /// Returns the configuration of `c`, which lacks the second half of the logs.
