@@ -32,6 +32,8 @@ pub struct TcpState {
     pub round_trip_us: u64,
     /// How often the oldest segment has timed out without being acknowledged.
     pub timeouts: u8,
+    /// All segments that were sent again. It may wrap around.
+    pub retransmissions: u32,
 }
 
 /// Reads an option that consists of 32-bit words. Returns how many the kernel has filled in.
@@ -79,6 +81,7 @@ pub fn state(socket: impl AsFd) -> Option<TcpState> {
         min_round_trip_us: min_round_trip_us.min(round_trip_us).into(),
         round_trip_us: round_trip_us.into(),
         timeouts: words[0].to_ne_bytes()[2],
+        retransmissions: field(100)?,
     })
 }
 

@@ -240,6 +240,7 @@ impl BulkConnections {
             connections: self.outbound.len(),
             is_starved: self.is_starved,
             sent_bytes: self.sent_bytes,
+            retransmissions: self.outbound.iter().map(|(_, it)| it.retransmissions()).sum(),
             // The first connection is filled first, so its figure is never stale under load.
             tcp_round_trip_us: self.outbound.first().and_then(|(_, it)| it.round_trip_us()),
             round_trip_ms,

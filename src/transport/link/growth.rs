@@ -10,7 +10,8 @@
 //!
 //! A busy CPU looks like such a queue. Under packet loss, each connection that is given up for it
 //! lowers the rate, and with that the number that seems to be required. So the round trip is ignored
-//! once the rate has been seen to follow the number of connections, up or down.
+//! once the rate has been seen to follow the number of connections, up or down. A full path loses
+//! packets only while it has a queue, so repeated losses without one are reason enough for a trial.
 
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,8 @@ const FULL_PERIODS: u32 = 5;
 const FULL_US: u64 = 20_000_000;
 /// The connections come back if the rate has been too low without them for this many periods.
 const SLOW_PERIODS: u32 = 5;
+/// Losses in this many periods, with no queue in between, are random.
+const LOSS_PERIODS: u32 = 3;
 /// Evidence of packet loss is trusted for this long.
 const LOSSY_US: u64 = 60_000_000;
 /// The intervals below count a shorter round trip as this long.
@@ -52,6 +55,8 @@ pub struct Load {
     pub is_starved: bool,
     /// All bytes that the connections have been given.
     pub sent_bytes: u64,
+    /// All segments that the open connections have sent again.
+    pub retransmissions: u64,
     /// TCP's present round trip, including any queue.
     pub tcp_round_trip_us: Option<u64>,
     /// The round trip between the processes, which a proxy may hide from TCP.
@@ -63,6 +68,7 @@ pub struct Load {
 struct Period {
     start: Time,
     sent_bytes: u64,
+    retransmissions: u64,
     starved_us: u64,
     lowest_round_trip_us: Option<u64>,
 }
@@ -73,6 +79,7 @@ struct Measurement {
     connections: usize,
     bytes_per_ms: u64,
     round_trip_us: u64,
+    has_losses: bool,
 }
 
 impl Measurement {
@@ -120,6 +127,8 @@ impl Reduction {
 struct Congestion {
     /// Consecutive periods with a queue.
     periods: u32,
+    /// The periods with losses since the last one with a queue.
+    loss_periods: u32,
     until: Time,
     /// The connections whose buffers could carry twice the rate.
     needed: usize,
@@ -131,8 +140,14 @@ impl Congestion {
     fn observe(&mut self, present: Measurement, base_us: u64, now: Time) {
         let has_queue = present.round_trip_us > base_us + base_us / 8 + JITTER_US;
         self.periods = if has_queue { self.periods.saturating_add(1) } else { 0 };
+        self.loss_periods = match has_queue || !present.has_small_windows() {
+            true => 0,
+            false => self.loss_periods.saturating_add(present.has_losses.into()),
+        };
         if self.periods >= FULL_PERIODS {
             self.until = Time(now.0 + FULL_US);
+        } else if self.has_random_losses() {
+            self.until = now;
         }
         let in_flight = present.bytes_per_ms * base_us.max(ROUND_TRIP_US_MIN) / 1_000;
         let needed = (2 * in_flight).div_ceil(BUFFER_BYTES).max(1) as usize;
@@ -142,6 +157,10 @@ impl Congestion {
         if has_changed || present.has_full_buffers() {
             self.steady = (present.round_trip_us, now);
         }
+    }
+
+    fn has_random_losses(&self) -> bool {
+        self.loss_periods >= LOSS_PERIODS
     }
 
     /// Traffic that backs off after losses makes a queue rise and fall, so this is a longer route.
@@ -196,7 +215,8 @@ impl Growth {
             if !is_ramping {
                 self.judge(load, elapsed_us, now);
             }
-            self.period = Period { start: now, sent_bytes: load.sent_bytes, ..Period::default() };
+            let Load { sent_bytes, retransmissions, .. } = load;
+            self.period = Period { start: now, sent_bytes, retransmissions, ..Period::default() };
         }
         if self.starved_ms(now) * 1_000 >= round_trip_us {
             self.target = self.target.max(self.minimum(now));
@@ -248,6 +268,7 @@ impl Growth {
             connections: self.target,
             bytes_per_ms: (load.sent_bytes - self.period.sent_bytes) * 1_000 / elapsed_us,
             round_trip_us: self.period.lowest_round_trip_us.unwrap_or(0),
+            has_losses: load.retransmissions > self.period.retransmissions,
         };
         if trial.is_some_and(|before| !self.judge_trial(before, present, now)) {
             return;
@@ -263,7 +284,10 @@ impl Growth {
         let is_lossy = now < self.lossy_until && present.has_small_windows();
         let may_grow = is_lossy || self.follow_queue(present, now);
         if may_grow && now >= self.pause_end {
-            self.target = (self.target * 3 / 2).max(2).min(self.connections_max);
+            // Losses make the rate so uneven that the gain of a small step would not show.
+            let is_uneven = is_lossy || self.congestion.has_random_losses();
+            let target = if is_uneven { self.target * 4 } else { self.target * 3 / 2 };
+            self.target = target.max(2).min(self.connections_max);
             self.trial = (self.target > present.connections).then_some(present);
         }
     }

@@ -62,6 +62,7 @@ pub struct Outbound {
     free_buffer: usize,
     refreshed_at: Option<Time>,
     round_trip_us: Option<u64>,
+    retransmissions: u32,
     slow_start: SlowStart,
     used_at: Time,
 }
@@ -93,6 +94,7 @@ impl Outbound {
             free_buffer: 0,
             refreshed_at: None,
             round_trip_us: None,
+            retransmissions: 0,
             used_at: now,
         }
     }
@@ -150,6 +152,7 @@ impl Outbound {
             self.window = self.window.max(SPACE_BYTES_MIN);
         }
         self.round_trip_us = state.map(|it| it.round_trip_us).filter(|&us| us > 0);
+        self.retransmissions = state.map_or(0, |it| it.retransmissions);
         self.slow_start.update(self.sink.socket(), state);
         let free = tcp::free_send_buffer(self.sink.socket());
         self.free_buffer =
@@ -219,6 +222,11 @@ impl Outbound {
     /// TCP's smoothed round trip when the kernel was last asked.
     pub fn round_trip_us(&self) -> Option<u64> {
         self.round_trip_us
+    }
+
+    /// The segments that TCP had sent again by then.
+    pub fn retransmissions(&self) -> u64 {
+        self.retransmissions.into()
     }
 
     /// The time since it was last given something.

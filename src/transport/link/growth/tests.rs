@@ -51,6 +51,7 @@ impl Model {
                 connections: self.open,
                 is_starved,
                 sent_bytes: self.sent_bytes,
+                retransmissions: 0,
                 tcp_round_trip_us: Some(delay_ms * 1_000),
                 round_trip_ms,
             };
@@ -140,6 +141,7 @@ fn no_trial_begins_while_connections_are_still_being_dialled() {
             connections: 1,
             is_starved: true,
             sent_bytes: now_ms * 80_000,
+            retransmissions: 0,
             tcp_round_trip_us: Some(50_000),
             round_trip_ms: 50,
         };
@@ -162,6 +164,7 @@ fn connections_beside_one_flow(queue_ms_max: u64) -> Vec<usize> {
             connections: open,
             is_starved: in_use > 0,
             sent_bytes,
+            retransmissions: now_ms / 8_000,
             tcp_round_trip_us: Some((peak_ms - drop_ms).max(50) * 1_000),
             round_trip_ms: 50,
         };
@@ -207,6 +210,7 @@ fn connections_under_loss(round_trip_ms: u64, window_kb: u64, noise_ms: u64, see
             connections: open,
             is_starved: in_use > 0,
             sent_bytes,
+            retransmissions: now_ms / 300,
             tcp_round_trip_us: Some(delay_ms * 1_000),
             round_trip_ms,
         };
@@ -232,5 +236,35 @@ fn a_noisy_round_trip_does_not_cost_a_lossy_path_its_connections() {
                 }
             }
         }
+    }
+}
+
+/// The rate before a reduction is then the CPU's, and so does not show what the reduction has cost.
+#[test]
+fn a_lossy_path_grows_soon_after_the_cpu_has_stopped_limiting_it() {
+    for (cpu_rate, seed) in [20, 50, 80].into_iter().flat_map(|it| [(it, 0), (it, 1), (it, 2)]) {
+        let (mut growth, mut random) = (Growth::new(32), SmallRng::seed_from_u64(seed));
+        let (mut open, mut sent_bytes, mut rate_each) = (0, 0, 12);
+        for now_ms in 1..10_000_u64 {
+            if now_ms.is_multiple_of(200) {
+                rate_each = random.gen_range(9..=15);
+            }
+            let is_busy = (300..6_000).contains(&now_ms);
+            let rate = open.min(growth.target()) as u64 * rate_each;
+            sent_bytes += 1_000 * if is_busy { rate.min(cpu_rate) } else { rate };
+            let load = Load {
+                connections: open,
+                is_starved: open > 0,
+                sent_bytes,
+                retransmissions: now_ms / 300,
+                tcp_round_trip_us: Some(if is_busy { 65_000 } else { 40_000 }),
+                round_trip_ms: 40,
+            };
+            for _ in 0..growth.request(load, Time(now_ms * 1_000)) {
+                growth.arrived();
+                open += 1;
+            }
+        }
+        assert_eq!(growth.target(), 32, "{cpu_rate} MB/s, seed {seed}");
     }
 }
