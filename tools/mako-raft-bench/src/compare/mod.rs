@@ -25,6 +25,9 @@ pub struct CompareOptions {
     /// Screens one short cell of each kind between regions, instead of all of them
     #[arg(long)]
     short: bool,
+    /// Skips the cells between regions, which need network namespaces
+    #[arg(long)]
+    loopback: bool,
     /// The most pairs of runs with which a cell is screened [default: 7, or 3 with --short]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = arguments::repeats)]
     repeats: Option<usize>,
@@ -50,7 +53,8 @@ pub fn run(options: &CompareOptions) -> Result<(), Wrong> {
     let CompareOptions { before, after, seconds, data, preload, only, short, .. } = options;
     let is_wanted = |name: &str| only.as_ref().is_none_or(|only| name.contains(only));
     let mut cases = loopback::cases([before, after], *seconds, data, preload.as_deref());
-    let distant = wan::compare::names(*short).filter(|_| !options.wan.is_empty());
+    let has_distant = !options.wan.is_empty() && !options.loopback;
+    let distant = wan::compare::names(*short).filter(|_| has_distant);
     let names = cases.iter().map(|it| it.name).chain(distant.clone());
     arguments::check_only(only.as_deref(), names).map_err(Wrong::Line)?;
     cases.retain(|it| is_wanted(it.name));

@@ -40,7 +40,7 @@ pub fn case<'a>(
 ) -> Result<Case<'a>, Wrong> {
     let cell = CELLS.iter().find(|it| it.name == name).expect("the cell exists");
     let unavailable = |cause| {
-        Wrong::Unavailable(format!("{cause}; --only B, compares just the cells on loopback"))
+        Wrong::Unavailable(format!("{cause}; use --loopback to skip the cells between regions"))
     };
     process::require(network::TOOLS.into_iter().chain(cell.tools(false))).map_err(unavailable)?;
     network::acquire_privileges().map_err(unavailable)?;
