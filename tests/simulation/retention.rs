@@ -398,20 +398,18 @@ fn one_stall_of_its_only_link_does_not_depose_an_idle_leader() -> Checked {
 
 #[test]
 fn a_slow_member_is_not_given_up_for_one_whose_disk_hangs() -> Checked {
-    let mut plan = Plan::fixed(0, &[Disks, MixedDisks, SmallLog]);
-    (plan.timing.slow_member_ms, plan.timing.absent_ms) = (2_000, 20_000);
-    (plan.load.gap_us, plan.load.log_bytes) = (10_000, 1_000);
-    let mut world = World::new(plan, Detail::Nothing);
-    for machine in 0..3 {
-        world.machines[machine].has_disk = machine == 2;
-        world.start(machine);
-    }
+    let mut plan = Plan::fixed(0, &[Disks, SmallLog]);
+    (plan.timing.slow_member_ms, plan.timing.absent_ms) = (2_000, 2_000);
+    (plan.load.gap_us, plan.load.log_bytes) = (40_000, 1_000);
+    plan.limits.log_memory_bytes = 32 << 10;
+    let mut world = serving(plan)?;
     world.run_ms(3_000)?;
     world.with(1, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(50)?;
+    world.run_ms(1_000)?;
+    let is_kept = |it: &World| status(it, 0).droppable <= status(it, 1).delivered;
     world.machines[2].defects.is_disk_hung = true;
-    world.run_ms(6_000)?;
-    assert_eq!(status(&world, 0).waits_for, WaitsFor::NeededMember);
-    assert!(status(&world, 0).droppable <= status(&world, 1).delivered);
-    Ok(())
+    world.run_ms(5_000)?;
+    assert!(is_kept(&world));
+    world.machines[2].defects.is_disk_hung = false;
+    world.expect("it is given up once the other disk works", |it| !is_kept(it))
 }
