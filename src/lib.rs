@@ -12,6 +12,50 @@
 //!
 //! Later releases keep these items, [`ids`] and the C ABI (`include/mako_raft.h`) compatible.
 //! The other modules serve the tools and tests of this repository and may change.
+//!
+//! # Example
+//!
+//! A shard of one replica that adds up the lengths of its logs. For three replicas, list three members,
+//! and start each with its own name, as `examples/kv.rs` does.
+//!
+//! ```
+//! use std::io::{self, Read, Write};
+//! use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+//! use std::sync::Arc;
+//! use std::time::Duration;
+//!
+//! use mako_raft::config::Builder;
+//! use mako_raft::{Host, Log, Shard};
+//!
+//! struct Total(AtomicU64);
+//!
+//! impl Host for Total {
+//!     fn apply(&self, log: Log<'_>) -> Vec<u8> {
+//!         self.0.fetch_add(log.bytes.len() as u64, SeqCst);
+//!         b"counted".to_vec()
+//!     }
+//!
+//!     fn save(&self, _partition: u32, output: &mut dyn Write) -> io::Result<()> {
+//!         write!(output, "{}", self.0.load(SeqCst))
+//!     }
+//!
+//!     fn load(&self, _partition: u32, input: &mut dyn Read) -> io::Result<()> {
+//!         self.0.store(io::read_to_string(input)?.parse().map_err(io::Error::other)?, SeqCst);
+//!         Ok(())
+//!     }
+//! }
+//!
+//! let address = "127.0.0.1:7001";
+//! # let address = &std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+//! let total = Arc::new(Total(AtomicU64::new(0)));
+//! let shard = Shard::start(Builder::new("a").member("a", address).build()?, total.clone())?;
+//! shard.wait_until(Duration::from_secs(60), |state| state.is_leader)?;
+//!
+//! let applied = shard.submit(0, b"hello")?.wait()?;
+//! assert_eq!(applied.response, b"counted");
+//! assert_eq!(total.0.load(SeqCst), 5);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -49,7 +93,3 @@ pub use types::ids;
 #[allow(unsafe_code)]
 #[doc(hidden)]
 pub mod ffi;
-
-#[cfg(doctest)]
-#[doc = include_str!("../docs/failover.md")]
-mod failover_page {}

@@ -17,6 +17,26 @@ pub(super) const SOURCE: &str = "Builder";
 ///
 /// Every replica of a shard must be given the same members, in the same order, and the same number
 /// of partitions.
+///
+/// # Example
+///
+/// ```
+/// use mako_raft::config::settings::BootstrapMode;
+/// use mako_raft::config::Builder;
+///
+/// let configuration = Builder::new("b")
+///     .member("a", "10.0.0.1:7000")
+///     .member("b", "10.0.0.2:7000")
+///     .member("c", "10.0.0.3:7000")
+///     .partitions(4)
+///     .shard_name("production.orders")
+///     .bootstrap(BootstrapMode::Manual)
+///     .data_dir("/var/lib/orders")
+///     .set("log_disk_bytes", "1 GiB")
+///     .build()?;
+/// assert_eq!(configuration.settings.log_disk_bytes, 1 << 30);
+/// # Ok::<(), mako_raft::config::ConfigError>(())
+/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {

@@ -27,6 +27,8 @@ pub enum Execution {
     /// The leader executes first, and transactions read each other's writes across partitions. The
     /// host implements [`Host::timestamp`], [`Host::start_executing`] and [`Host::stop_executing`],
     /// and respects [`Log::cut`]. A log is applied only once the watermark has passed it.
+    ///
+    #[doc = include_str!("watermark_example.md")]
     WithWatermark,
 }
 
@@ -70,6 +72,44 @@ impl<'a> Log<'a> {
 ///
 /// Each partition has a thread that calls `apply`, `save` and `load`, one call at a time. The other
 /// methods are called in order on one more thread. A panic in any of them stops the replica.
+///
+/// # Example
+///
+/// A register that keeps the last log, and answers with the one before. A host can be tested without
+/// a shard.
+///
+/// ```
+/// use std::io::{self, Read, Write};
+/// use std::sync::Mutex;
+///
+/// use mako_raft::{Host, Log};
+///
+/// #[derive(Default)]
+/// struct Register(Mutex<Vec<u8>>);
+///
+/// impl Host for Register {
+///     fn apply(&self, log: Log<'_>) -> Vec<u8> {
+///         std::mem::replace(&mut self.0.lock().unwrap(), log.bytes.to_vec())
+///     }
+///
+///     fn save(&self, _partition: u32, output: &mut dyn Write) -> io::Result<()> {
+///         output.write_all(&self.0.lock().unwrap())
+///     }
+///
+///     fn load(&self, _partition: u32, input: &mut dyn Read) -> io::Result<()> {
+///         let mut value = self.0.lock().unwrap();
+///         value.clear();
+///         input.read_to_end(&mut value).map(drop)
+///     }
+/// }
+///
+/// let (original, copy, mut snapshot) = (Register::default(), Register::default(), Vec::new());
+/// original.apply(Log::new(0, 1, b"blue"));
+/// original.save(0, &mut snapshot)?;
+/// copy.load(0, &mut snapshot.as_slice())?;
+/// assert_eq!(copy.apply(Log::new(0, 2, b"green")), b"blue");
+/// # Ok::<(), io::Error>(())
+/// ```
 pub trait Host: Send + Sync + 'static {
     /// Applies a committed log. The result goes to the submitter if the log is this replica's own.
     fn apply(&self, log: Log<'_>) -> Vec<u8>;
