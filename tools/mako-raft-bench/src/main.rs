@@ -84,6 +84,7 @@ fn obey(command: Command) -> Result<(), Wrong> {
         Command::Tls { count } => tls::run(count)?,
         Command::Report { folder } => {
             report::write(&folder)?;
+            report::print_goals(&folder)?;
             wan::regenerate_report(&folder)?;
         }
         Command::Compare(options) => compare::run(&options)?,

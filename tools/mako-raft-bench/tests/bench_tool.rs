@@ -84,11 +84,7 @@ fn the_report_shows_the_results_and_is_regenerated_with_notes_and_other_systems(
     // Too short to be flat on a busy machine: how it ends is not looked at, what it wrote is.
     bench(&["endure", "--minutes", "0.02", "--interval", "0.3", "--warmup", "0.2", "--out", out]);
     let first = read(folder.path(), "performance.md");
-    for part in
-        ["| p50 latency relative to the round-trip", "| Failover time: median", "of full load"]
-    {
-        assert!(first.contains(part), "no \"{part}\" in\n{first}");
-    }
+    assert!(first.contains("of full load"), "{first}");
     for picture in ["latency.svg", "failover.svg", "endurance-latency.svg", "endurance-memory.svg"]
     {
         assert!(read(folder.path(), &format!("performance/{picture}")).ends_with("</svg>\n"));
@@ -100,7 +96,10 @@ fn the_report_shows_the_results_and_is_regenerated_with_notes_and_other_systems(
     std::fs::write(folder.path().join("performance/peers.json"), peers).unwrap();
     std::fs::write(folder.path().join("performance.md"), format!("{first}It is the kernel.\n"))
         .unwrap();
-    printed(&["report", out]);
+    let goals = printed(&["report", out]);
+    for part in ["| p50 latency relative to the round-trip", "| Failover time: median"] {
+        assert!(goals.contains(part), "no \"{part}\" in\n{goals}");
+    }
     let second = read(folder.path(), "performance.md");
     assert!(
         second.contains("| Another | 2026-11-25, separate run | 400 µs | - | - |")

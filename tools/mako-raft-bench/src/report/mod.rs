@@ -51,6 +51,17 @@ pub fn write(out: &Path) -> Result<(), String> {
     Ok(())
 }
 
+/// Prints the goals of the standard suite, which the page leaves out.
+///
+/// # Errors
+/// The results cannot be read.
+pub fn print_goals(out: &Path) -> Result<(), String> {
+    if let Some(record) = Record::load(out)? {
+        say!("{}", tables::goals(&goals::judge(&record.results)));
+    }
+    Ok(())
+}
+
 /// The title and the commit of each saved table.
 ///
 /// # Errors
@@ -103,7 +114,6 @@ fn loopback(out: &Path, Record { setting, results }: &Record) -> Result<String, 
              Each cell ran {repeats} times for {seconds} s, after {warmup} s of warm-up.\n\n"
         ),
         tables::figures(results),
-        tables::goals(&goals::judge(results)),
         tables::failures(results),
         plot_links(out, &plots::draw(results))?,
     ];

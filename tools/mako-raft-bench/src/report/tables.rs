@@ -8,17 +8,12 @@ use super::goals::Goal;
 use super::results::{bandwidth, p50, p99, rate, Failure, Results, Series, Spread};
 
 /// The cells that the page shows. `performance.json` has all of them.
-const SHOWN: [&str; 10] = [
+const SHOWN: [&str; 5] = [
     "latency/100",
-    "latency/286208",
     "rate/1024/1024",
-    "bandwidth/286208",
     "c++ bandwidth/286208",
-    "each/24",
     "durable/latency",
-    "durable/rate",
     "stopped, log full",
-    "slow",
 ];
 /// The page states this once, instead of in every row.
 const USUAL_LIMIT: &str = ", Raft log limit 256 MiB";

@@ -111,6 +111,8 @@ pub fn run(options: &SuiteOptions) -> Result<(), String> {
     if let Some(out) = &options.out {
         report::save_record(out, &Record { setting: setting(options, &progress), results })?;
         report::write(out)?;
+        progress.clear();
+        report::print_goals(out)?;
         progress.say(&format!("the report is {}", out.join(report::FILE).display()));
     }
     progress.clear();

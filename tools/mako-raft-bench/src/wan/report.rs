@@ -14,6 +14,9 @@ use super::metric::Statistic::{Median, Worst};
 use super::results::{merge, CellResult};
 
 const RESULTS: &str = "performance/wan.json";
+/// The cells that the page shows.
+const HEADLINES: [&str; 6] =
+    ["cold-start", "failover", "saturated-cold", "tls", "production", "loss"];
 
 const COSTS: [Metric; 8] = [
     Metric::LeaderCpu,
@@ -26,12 +29,13 @@ const COSTS: [Metric; 8] = [
     Metric::Connections,
 ];
 
-/// Regenerates the tables in `out`, if it has saved results.
+/// Regenerates the tables in `out`, if it has saved results, and prints all of those.
 ///
 /// # Errors
 /// A file cannot be read or written.
 pub fn regenerate(out: &Path) -> Result<(), String> {
-    if out.join(RESULTS).exists() {
+    if let Some(results) = load::<Vec<CellResult>>(&out.join(RESULTS))? {
+        say!("{}", summary(&results));
         update(out, None)?;
     }
     Ok(())
@@ -52,10 +56,11 @@ pub fn update(out: &Path, new: Option<&CellResult>) -> Result<(), String> {
     save(&out.join(RESULTS), &json::file(&results))?;
     // Read back, so that the tables are always made from the same rounded numbers.
     results = load(&out.join(RESULTS))?.unwrap_or_default();
+    results.retain(|it| HEADLINES.contains(&it.cell.as_str()));
     Page::load(out)?.update(Section::Wan, &summary(&results))
 }
 
-/// The table of the page, with one row for each cell.
+/// A table with one row for each cell.
 fn summary(results: &[CellResult]) -> String {
     let mut text = String::from(
         "| cell | commit | runs | median (worst run) | missed goals |\n|---|---|---|---|---|\n",
@@ -179,11 +184,13 @@ mod tests {
         for result in [
             result("failover", None, &[Some(1.0), None, Some(2.0)]),
             result("cold-start", None, &[Some(9.0)]),
+            result("scanning-start", None, &[Some(1.0)]),
             result("cold-start", Some(120), &[Some(1.0)]),
             result("cold-start", None, &[Some(4.0)]),
         ] {
             update(out.path(), Some(&result)).unwrap();
         }
+        assert_eq!(measured_commits(out.path()).unwrap().len(), 4, "one is saved but not shown");
         let page = fs::read_to_string(&path).unwrap();
         let rows: Vec<_> = page.lines().filter(|line| line.contains("settling")).collect();
         let expected = [
