@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Fuzzes the code that parses external input (docs/testing.md, "Fuzzing"). Works with a stable toolchain.
+# Fuzzes the code that parses external input (fuzz/README.md). Works with a stable toolchain.
 #   scripts/fuzz.sh [TARGET...] [--minutes M]     fuzzes each target for M minutes (default 1), starting from its corpus
 #   scripts/fuzz.sh --add TARGET FILE...          adds these inputs to the corpus, fuzz/corpus/TARGET.txt
 #   scripts/fuzz.sh --minimise [TARGET...]        removes the inputs that add no coverage, unless they have a descriptive name

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the deterministic simulator (docs/testing.md).
+# Runs the deterministic simulator (tests/README.md).
 #   scripts/simulate.sh                      200 seeds
 #   scripts/simulate.sh --seeds N            N seeds, from --first S on
 #   scripts/simulate.sh --minutes M          as many seeds as fit

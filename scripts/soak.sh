@@ -30,7 +30,7 @@
 #   scripts/soak.sh --slow-scan          scans of one minute on 50 ms links, and an election during one
 #
 # Or real processes under faults, through the C++ surface: scripts/soak.sh --processes [MINUTES] [--rounds N] [--seed S]
-# It also takes --history H, --memory, --durable, --only FAULT and --plain (docs/testing.md), and stops at the first failed
+# It also takes --history H, --memory, --durable, --only FAULT and --plain (ctest/README.md), and stops at the first failed
 # check. scripts/soak.sh --processes --planted uses a library with planted bugs, and succeeds if each is found.
 set -eu
 . "$(dirname "$0")/tools.sh"

@@ -7,12 +7,20 @@ fn read(path: impl AsRef<Path>) -> String {
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The README, the contributor's guide and the pages in `docs/`.
+/// The README, the contributors' guides and the pages in `docs/`.
 fn pages() -> impl Iterator<Item = PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
     let pages = docs.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
-    pages.chain(["README.md", "CONTRIBUTING.md"].map(|page| root.join(page)))
+    let guides = [
+        "README.md",
+        "CONTRIBUTING.md",
+        "tests/README.md",
+        "ctest/README.md",
+        "fuzz/README.md",
+        "tools/mako-raft-bench/README.md",
+    ];
+    pages.chain(guides.map(|page| root.join(page)))
 }
 
 /// The pages, with the text of each of their blocks of shell commands.

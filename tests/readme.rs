@@ -30,7 +30,8 @@ fn every_link_of_the_pages_leads_somewhere() {
     let pages = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
     let pages = pages.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
     let mut links = 0;
-    for page in pages.chain(["README.md", "CONTRIBUTING.md"].map(|page| root.join(page))) {
+    let guides = ["README.md", "CONTRIBUTING.md", "tests/README.md", "ctest/README.md", "fuzz/README.md", "tools/mako-raft-bench/README.md"];
+    for page in pages.chain(guides.map(|page| root.join(page))) {
         let (text, folder) = (std::fs::read_to_string(&page).unwrap(), page.parent().unwrap());
         // A C++ lambda in a code block looks like a link.
         let text: String = text.split("```").step_by(2).collect();

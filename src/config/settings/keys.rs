@@ -61,8 +61,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "tick_ms",
         default: "10",
-        about: "The interval of a replica's clock. Election timers are rounded to it. An idle replica may tick as rarely as \
-                every `heartbeat_ms`.",
+        about: "The interval of a replica's clock. Election timers are rounded to it.",
         kind: Kind::Time { min: 1, max: 1_000, field: |settings| &mut settings.tick_ms },
     },
     Key {
@@ -74,16 +73,15 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "election_ms",
         default: "300",
-        about: "The election timeout. A replica campaigns after it has heard no leader for a random time between this and \
-                twice this. It must be at least `heartbeat_ms + 2 * tick_ms`. Allow three heartbeats or more, or one lost \
-                heartbeat can depose the leader. It grows to ten measured round trips if it is not set, and to three if it is.",
+        about: "The shortest [election timeout](deployment.md#failure-detection). It must be at least `heartbeat_ms + 2 * \
+                tick_ms`, and should allow three heartbeats.",
         kind: Kind::Time { min: 3, max: 10 * MINUTE_MS, field: |settings| &mut settings.election_ms },
     },
     Key {
         name: "fast_failover",
         default: "true",
-        about: "Whether a refused connection to the leader's port starts an election immediately. Turn it off if a firewall or \
-                a load balancer may refuse connections to a live replica: see [networking](deployment.md#failure-detection).",
+        about: "Whether a refused connection to the leader's port [starts an election](deployment.md#failure-detection) at \
+                once.",
         kind: Kind::Switch { field: |settings| &mut settings.fast_failover },
     },
     Key {
@@ -96,15 +94,14 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "shard_name",
         default: "",
-        about: "The [name of the shard](deployment.md#name-the-shard), which no other shard in the network may have. With a name, \
-                the files only help a process to find the shard. It is recommended for production.",
+        about: "The [name of the shard](deployment.md#name-the-shard), which no other shard in the network may have.",
         kind: Kind::ShardName,
     },
     Key {
         name: "bootstrap",
         default: "auto",
-        about: "What creates the shard. With `auto`, a majority of empty voters does, unless it finds evidence that the shard \
-                exists. With `manual`, only `mako-raft init` does, which is recommended for production.",
+        about: "Whether empty voters [create the shard](deployment.md#create-a-shard) by themselves, or wait for `mako-raft \
+                init`.",
         kind: Kind::Bootstrap,
     },
     Key {
@@ -124,8 +121,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "slow_member_ms",
         default: "5000",
-        about: "How long submitters wait for a silent or slow member while the Raft log in memory is full. After that the log \
-                is compacted anyway, and the member may become a witness. A callback that takes this long counts as stuck.",
+        about: "How long submitters [wait for a silent or slow member](#the-log-in-memory). A callback that takes this long \
+                counts as stuck.",
         kind: Kind::Time { min: 100, max: 24 * HOUR_MS, field: |settings| &mut settings.slow_member_ms },
     },
     Key {
@@ -143,8 +140,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "busy_poll_us",
         default: "60",
-        about: "How long the event loop polls for work before it sleeps. It polls only while work keeps arriving within this \
-                time, and yields to other threads meanwhile. 0 turns polling off.",
+        about: "How long a busy event loop polls for work before it sleeps. 0 turns polling off.",
         kind: Kind::ShortTime { min: 0, max: 10_000, field: |settings| &mut settings.busy_poll_us },
     },
     Key {
@@ -157,8 +153,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "grouping",
         default: "shard",
-        about: "Obsolete, like `--raft-groups`. It is accepted for older files and has no effect, because partitions with the \
-                same voters share one Raft group.",
+        about: "Obsolete, and without effect.",
         kind: Kind::Grouping,
     },
     Key {
@@ -172,16 +167,14 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "queue_bytes",
         default: "",
-        about: "The limit for each partition's logs that are accepted but not yet committed. Submitters wait while the queue \
-                is full. By default, all queues together use at most an eighth of the [available memory](#available-memory).",
+        about: "The limit for each partition's logs that are accepted but not yet committed. The default depends on the \
+                [available memory](#available-memory).",
         kind: Kind::MemorySize { min: 64 * KIB, max: TIB, usual: QUEUE_BYTES, field: |settings| &mut settings.queue_bytes },
     },
     Key {
         name: "log_memory_bytes",
         default: "",
-        about: "The limit for the Raft log in memory. A replica that restarts without its data can catch up from the Raft log \
-                as long as nothing has been compacted; after that it returns as a witness. The default is at most an eighth of \
-                the [available memory](#available-memory).",
+        about: "The limit for the [Raft log in memory](#the-log-in-memory). The default depends on the available memory too.",
         kind: Kind::MemorySize { min: MIB, max: TIB, usual: LOG_MEMORY_BYTES, field: |settings| &mut settings.log_memory_bytes },
     },
     Key {
@@ -214,9 +207,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "log_disk_bytes",
         default: "4 GiB",
-        about: "How much the Raft log on disk grows between [checkpoints](snapshots.md#compaction), at which it can be \
-                compacted. If the snapshot is larger, its size is used instead. The Raft log can occupy three times this much. \
-                Compaction needs a host with snapshot callbacks or its own files.",
+        about: "How much the Raft log on disk grows between [checkpoints](snapshots.md#compaction). It can occupy three \
+                times this much.",
         kind: Kind::Size { min: MIB, max: TIB, field: |settings| &mut settings.log_disk_bytes },
     },
     Key {
@@ -249,10 +241,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "spill_dir",
         default: "",
-        about: "The directory for the unlinked temporary files of a process without `data_dir`. They hold snapshots, entries \
-                that arrive during a save or a load, and entries that the leader keeps for a follower whose port refuses \
-                connections. It must be writable and not on tmpfs. The default is the first such directory among `$TMPDIR`, \
-                `/var/tmp` and `/tmp`.",
+        about: "The directory for temporary snapshots, backlogs and backups. It must be writable and not on tmpfs. The \
+                default is the first such directory among `$TMPDIR`, `/var/tmp` and `/tmp`.",
         kind: Kind::Directory { field: |settings| &mut settings.spill_dir },
     },
     Key {
@@ -279,9 +269,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "listen",
         default: "",
-        about: "The addresses on which the process listens for peers and status requests. By default it uses every local \
-                address to which its entry in `host` resolves. If there is none, as in a container or behind NAT, it uses all \
-                interfaces.",
+        about: "The addresses on which the process [listens](deployment.md#where-a-process-listens) for peers and status \
+                requests.",
         kind: Kind::Listen,
     },
     Key {
@@ -328,8 +317,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "tls.cluster_ca",
         default: "",
-        about: "A PEM file with the CAs of the [other shards](cluster.md#tls). Their processes may exchange reports and calls with this \
-                one, but cannot join its shard.",
+        about: "A PEM file with the CAs of the [other shards](cluster.md#tls).",
         kind: Kind::File { field: |settings| &mut settings.cluster_ca },
     },
     Key {
@@ -374,26 +362,22 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "restore",
         default: "",
-        about: "Lets the named process [continue the shard alone](recovery.md#continue-from-one-survivor) after a majority is \
-                lost for good. The survivor logs the value to use. A value works only once, because the shard then has a new \
-                lineage.",
+        about: "Lets the named process [continue the shard alone](recovery.md#continue-from-one-survivor). The survivor logs \
+                the value to use, which works only once.",
         kind: Kind::Restore,
     },
     Key {
         name: "moved_from",
         default: "",
-        about: "Declares that the shard's hosts, ports or processes have [changed](membership.md#change-members-by-editing-the-files). If it names the former \
-                files, relative to this file, processes with the old and the new files form one shard. If it is a fingerprint, \
-                it only lets the process open a data directory with that fingerprint, and only if nothing but hosts and ports \
-                has changed. In both cases the directory is updated to the new fingerprint.",
+        about: "Declares that the hosts, ports or processes in the files have \
+                [changed](early-releases.md#change-members-by-editing-the-files).",
         kind: Kind::MovedFrom,
     },
     Key {
         name: "level_max",
         default: "",
         about: "The highest [level](upgrading.md#levels) that this process offers. A lower value keeps a rollback to an \
-                earlier release possible, and a value above the newest level means the newest. 2 is offered as 3, which stores \
-                nothing new. `mako-raft member` needs level 5, and adopting a database needs level 6.",
+                earlier release possible.",
         kind: Kind::LevelMax,
     },
 ];
@@ -461,7 +445,15 @@ pub fn markdown_table() -> String {
             _ if key.default.is_empty() => "none".to_owned(),
             _ => format!("`{}`", key.default),
         };
-        table.push_str(&format!("| `{}` | {} | {default} | {} |\n", key.name, key.allowed(), key.about));
+        // The page explains the units once.
+        let value = match key.kind {
+            Kind::Time { min, max, .. } | Kind::ShortTime { min, max, .. } => format!("{min} to {max}"),
+            Kind::Size { min, max, .. } | Kind::MemorySize { min, max, .. } => format!("{} to {}", size(min), size(max)),
+            Kind::File { .. } => "a file".to_owned(),
+            Kind::Directory { .. } => "a directory".to_owned(),
+            _ => key.allowed(),
+        };
+        table.push_str(&format!("| `{}` | {value} | {default} | {} |\n", key.name, key.about));
     }
     table
 }

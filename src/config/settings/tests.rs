@@ -498,8 +498,7 @@ fn the_manuals_table_has_a_row_for_every_key_with_its_default() {
     assert_eq!(rows.len(), 2 + KEYS.len());
     assert_eq!(
         rows[2],
-        "| `tick_ms` | milliseconds, a whole number from 1 to 1000 | `10` | The interval of a replica's clock. Election \
-         timers are rounded to it. An idle replica may tick as rarely as every `heartbeat_ms`. |"
+        "| `tick_ms` | 1 to 1000 | `10` | The interval of a replica's clock. Election timers are rounded to it. |"
     );
     for (row, key) in rows[2..].iter().zip(KEYS) {
         assert!(row.starts_with(&format!("| `{}` |", key.name)), "{row}");
