@@ -84,11 +84,11 @@ fn the_report_shows_the_results_and_is_regenerated_with_notes_and_other_systems(
     // Too short to be flat on a busy machine: how it ends is not looked at, what it wrote is.
     bench(&["endure", "--minutes", "0.02", "--interval", "0.3", "--warmup", "0.2", "--out", out]);
     let first = read(folder.path(), "performance.md");
-    assert!(first.contains("of full load"), "{first}");
     for picture in ["latency.svg", "failover.svg", "endurance-latency.svg", "endurance-memory.svg"]
     {
         assert!(read(folder.path(), &format!("performance/{picture}")).ends_with("</svg>\n"));
-        assert!(first.contains(&format!("(performance/{picture})")), "{picture} is not shown");
+        let is_shown = first.contains(&format!("(performance/{picture})"));
+        assert_eq!(is_shown, !picture.starts_with("endurance"), "{picture}");
     }
 
     let peers = r#"{"peers": [{"name": "Another", "version": "1", "setting": "three servers", "date": "2026-11-25",
@@ -97,7 +97,9 @@ fn the_report_shows_the_results_and_is_regenerated_with_notes_and_other_systems(
     std::fs::write(folder.path().join("performance.md"), format!("{first}It is the kernel.\n"))
         .unwrap();
     let goals = printed(&["report", out]);
-    for part in ["| p50 latency relative to the round-trip", "| Failover time: median"] {
+    for part in
+        ["| p50 latency relative to the round-trip", "| Failover time: median", "of full load"]
+    {
         assert!(goals.contains(part), "no \"{part}\" in\n{goals}");
     }
     let second = read(folder.path(), "performance.md");

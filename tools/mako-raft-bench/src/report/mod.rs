@@ -45,19 +45,21 @@ pub fn write(out: &Path) -> Result<(), String> {
         page.update(Section::Peers, &peers.table(&record.results))?;
     }
     if let Some(endurance) = &endurance {
-        let links = plot_links(out, &endurance.pictures())?;
-        page.update(Section::Endurance, &(endurance.section() + &links))?;
+        save_plots(out, &endurance.pictures())?;
     }
     Ok(())
 }
 
-/// Prints the goals of the standard suite, which the page leaves out.
+/// Prints the goals of the standard suite and of the endurance run, which the page leaves out.
 ///
 /// # Errors
 /// The results cannot be read.
 pub fn print_goals(out: &Path) -> Result<(), String> {
     if let Some(record) = Record::load(out)? {
         say!("{}", tables::goals(&goals::judge(&record.results)));
+    }
+    if let Some(endurance) = Endurance::load(&out.join(FOLDER))? {
+        say!("{}", endurance.section());
     }
     Ok(())
 }
@@ -115,13 +117,13 @@ fn loopback(out: &Path, Record { setting, results }: &Record) -> Result<String, 
         ),
         tables::figures(results),
         tables::failures(results),
-        plot_links(out, &plots::draw(results))?,
+        save_plots(out, &plots::draw(results))?,
     ];
     Ok(parts.concat())
 }
 
 /// Saves the plots, and returns a list of links to them.
-fn plot_links(out: &Path, pictures: &[Picture]) -> Result<String, String> {
+fn save_plots(out: &Path, pictures: &[Picture]) -> Result<String, String> {
     let mut links = Vec::new();
     for Picture { file, caption, svg } in pictures {
         save(&out.join(FOLDER).join(file), svg)?;
