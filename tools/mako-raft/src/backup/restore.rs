@@ -91,7 +91,7 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let others = topology.processes.iter().filter(|other| other.id != process.id);
     if others.clone().any(|other| other.role == Role::Voter) {
         text += &format!(
-            "Start {} without data.\n{}",
+            "Start {} with empty data directories.\n{}",
             others.map(|other| other.name.as_str()).collect::<Vec<_>>().join(", "),
             crate::bootstrap::start_order(settings.bootstrap, name)
         );

@@ -127,7 +127,7 @@ fn a_replica_in_memory_is_reached_by_its_socket_and_its_own_backup_is_restored()
 
     let restore = "restore --member x=HOST:7001 --member y=HOST:7002 -P y -r y backup";
     machine.until(1, &format!("{restore} --partitions 2"), "it has 1 partitions");
-    machine.until(0, restore, "Start x without data");
+    machine.until(0, restore, "Start x with empty data directories");
     let restored = machine.start_on_disk("y", &["x", "y"], 8002);
     restored.transfer_leadership("y", SOON).unwrap();
     assert_eq!(append(&restored, " again"), b"saved later again");
