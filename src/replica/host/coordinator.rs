@@ -12,7 +12,7 @@ use super::pause::{Demand, Pause};
 use super::stop::{self, Retirement, Stop, Stops};
 use super::tenure::Tenures;
 use super::undo::{self, Undo};
-use crate::ids::{LogIndex, PartitionId, Term, Time};
+use crate::ids::{LogIndex, PartitionId, ProcessId, Term, Time};
 use crate::replica::cluster;
 use crate::replica::config::ReplicaConfig;
 use crate::replica::log_start::Timestamps;
@@ -66,6 +66,10 @@ impl Host {
 
     pub fn take_actions(&mut self) -> Vec<Action> {
         std::mem::take(&mut self.out)
+    }
+
+    pub fn has_actions(&self) -> bool {
+        !self.out.is_empty()
     }
 
     /// Read-only, for the contexts of the components that save, load or judge the database.
@@ -172,6 +176,11 @@ impl Host {
         let is_withdrawn = may_execute && Impediments::new(self, *view).withdraws_announcement();
         let role = if is_withdrawn { RaftView::Following { leader: None } } else { role };
         self.gate.observe(role, view.shard.now);
+    }
+
+    /// The same for a follower, which needs no view.
+    pub fn follow(&mut self, leader: Option<ProcessId>, now: Time) {
+        self.gate.observe(RaftView::Following { leader }, now);
     }
 
     /// Announces changes of leadership, and opens or closes the gate for the host's logs.
@@ -475,6 +484,13 @@ impl Host {
     /// Every transaction above the watermark was executed on this database.
     pub(super) fn was_last_to_execute(&self) -> bool {
         self.tenures.is_current()
+    }
+
+    /// Outside a cluster, no stop is due while this holds.
+    pub fn keeps_executing(&self) -> bool {
+        self.is_announced()
+            && !self.pause.awaits_clean_stop()
+            && self.stops.retirement() != Retirement::Complete
     }
 
     /// Ask after the gate has been updated, so that an announced host has lost no log.

@@ -87,7 +87,7 @@ impl Pause {
         self.is_active().then_some(self.id)
     }
 
-    pub(super) fn awaits_clean_stop(&self) -> bool {
+    pub fn awaits_clean_stop(&self) -> bool {
         matches!(self.stage, Stage::Committing(_))
     }
 

@@ -147,9 +147,23 @@ impl Replica {
     }
 
     /// Gives the host's components an input and carries out the actions that follow from it.
+    /// Building the view is a noticeable part of a turn, so rare inputs are checked for beforehand.
     pub(super) fn with_host<T>(&mut self, input: impl FnOnce(&mut Host, &View) -> T) -> T {
         let view = host_view!(self);
         let result = input(&mut self.host, &view);
+        self.run_host_actions();
+        result
+    }
+
+    #[inline]
+    pub(super) fn run_host_actions(&mut self) {
+        if self.host.has_actions() {
+            self.run_pending_host_actions();
+        }
+    }
+
+    #[cold]
+    fn run_pending_host_actions(&mut self) {
         for action in self.host.take_actions() {
             match action {
                 Action::Emit(event) => self.out.events.push(event),
@@ -167,13 +181,18 @@ impl Replica {
                 }
             }
         }
-        result
     }
 
     /// If accepted logs have been lost, the database has diverged.
     pub(super) fn note_loss(&mut self, has_lost: bool) {
         if has_lost {
             self.with_host(Host::logs_lost);
+        }
+    }
+
+    pub(super) fn poll_undo(&mut self) {
+        if self.host.database().awaits_undo() || self.host.is_undoing() {
+            self.with_host(Host::poll_undo);
         }
     }
 
@@ -223,12 +242,14 @@ impl Replica {
 
     /// Call this after the gate has been updated.
     pub(super) fn continue_stop(&mut self) {
-        self.with_host(Host::complete_pause);
+        if self.host.pause().awaits_clean_stop() {
+            self.with_host(Host::complete_pause);
+        }
         self.propose_stop();
     }
 
     fn propose_stop(&mut self) {
-        if !self.leads() {
+        if !self.leads() || self.cluster.is_none() && self.host.keeps_executing() {
             return;
         }
         let stop = self.host.due_stop(&self.host_view(), self.wants_planned_seal());

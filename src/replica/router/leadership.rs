@@ -95,7 +95,12 @@ impl Replica {
                 self.transfer.end(leader, now);
             }
         }
-        self.with_host(|host, view| host.observe_role(role, view));
+        if let RaftView::Following { leader } = role {
+            self.host.follow(leader, now);
+            self.run_host_actions();
+        } else {
+            self.with_host(|host, view| host.observe_role(role, view));
+        }
     }
 
     pub(super) fn report_absent_members(&mut self) {

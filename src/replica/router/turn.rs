@@ -5,7 +5,7 @@ use raft::eraftpb::{Entry, EntryType, Message};
 
 use super::Replica;
 use crate::ids::{LogIndex, MemberId, Term};
-use crate::replica::host::{Host, Impediment};
+use crate::replica::host::Impediment;
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::dispatcher::{Content, Pass};
 use crate::replica::logs::outbox::{Decided, Outbox};
@@ -68,7 +68,7 @@ impl Replica {
             }
         }
         self.limit_held_logs();
-        self.with_host(Host::poll_undo);
+        self.poll_undo();
         self.save_if_due();
         self.poll_checks();
         self.checkpoint_if_due();

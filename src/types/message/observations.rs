@@ -49,9 +49,10 @@ impl LinkReport {
     }
 
     /// Whether stalled links would keep its entries from a majority of `voters` if `leader` vanished.
+    #[inline]
     pub fn stalls_without(&self, leader: Option<ProcessId>, voters: &[ProcessId]) -> bool {
         let others = || voters.iter().copied().filter(|&it| Some(it) != leader);
-        others().any(|it| self.stalled.contains(&it))
+        self.stalled.iter().any(|&stalled| others().any(|it| it == stalled))
             && others().filter(|&it| self.reaches(it)).count() < voters.len() / 2
     }
 
