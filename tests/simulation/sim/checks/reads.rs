@@ -63,6 +63,10 @@ pub(super) fn end(
         return Ok(());
     }
     world.cx.count(Count::Read);
+    // A majority may turn out to have forgotten its commits while the read is open.
+    if !world.cx.shards[life.shard].log.must_agree() {
+        return Ok(());
+    }
     let has_slots = life.applier.slots().zip(&slots).all(|(has, &required)| has.0 >= required);
     let missing = life.host.bank().and_then(|it| transactions.missing_in(it.accounts.database()));
     ensure(has_slots && missing.is_none(), "a read barrier waits for all earlier commits", || {
