@@ -30,6 +30,16 @@ pub fn may_crash(world: &World, id: LifeId) -> bool {
     world.cx.plan.is_durable() && is_known() || may_lose(world, id)
 }
 
+/// Whether a process that is shutting down may exit. It no longer campaigns, so the others may
+/// need its restart, and they have been allowed to fail because its disk keeps its vote.
+pub fn may_exit(world: &World, id: LifeId) -> bool {
+    let life = &world.lives[id];
+    let keeps_vote = world.cx.plan.is_durable()
+        && world.machines[life.machine].disk().member().is_some()
+        && blank_voters(world, life.shard, None).len() <= world.voters(life.shard).len() / 2;
+    keeps_vote || may_crash(world, id)
+}
+
 /// Whether everything that the process remembers may be lost.
 pub fn may_lose(world: &World, id: LifeId) -> bool {
     let (life, plan) = (&world.lives[id], &world.cx.plan);

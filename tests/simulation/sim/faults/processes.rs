@@ -1,7 +1,7 @@
 //! Processes crash, freeze, run twice and shut down.
 
 use super::{links, Scope, Struck};
-use crate::sim::checks::tolerance::{may_crash, may_lose};
+use crate::sim::checks::tolerance::{may_crash, may_exit, may_lose};
 use crate::sim::operator::status;
 use crate::sim::world::{LifeId, MachineId, World, POLL_US};
 
@@ -112,7 +112,7 @@ pub fn shut_down(world: &mut World, machine: MachineId) -> Struck {
             && life.account().undecided() == 0
             && life.replica.has_decided_all()
             && !life.is_announced();
-        if !life.is_alive() || !(is_drained || world.now() >= end_us) || !may_crash(world, id) {
+        if !life.is_alive() || !(is_drained || world.now() >= end_us) || !may_exit(world, id) {
             return life.is_alive();
         }
         world.close(machine);
