@@ -486,11 +486,9 @@ impl Host {
         self.tenures.is_current()
     }
 
-    /// Outside a cluster, no stop is due while this holds.
-    pub fn keeps_executing(&self) -> bool {
-        self.is_announced()
-            && !self.pause.awaits_clean_stop()
-            && self.stops.retirement() != Retirement::Complete
+    /// Whether [`Self::due_stop`] is worth asking. It needs no view.
+    pub fn may_need_stop(&self, is_in_cluster: bool) -> bool {
+        self.stops.may_be_due(self, is_in_cluster)
     }
 
     /// Ask after the gate has been updated, so that an announced host has lost no log.

@@ -97,6 +97,15 @@ impl Stops {
         }
     }
 
+    fn needs_clean_stop(&self, host: &Host) -> bool {
+        host.pause().awaits_clean_stop() || self.retirement == Retirement::Complete
+    }
+
+    /// Holds whenever [`Self::due`] returns a stop. Debug builds check that in every turn.
+    pub fn may_be_due(&self, host: &Host, is_in_cluster: bool) -> bool {
+        is_in_cluster || !host.is_announced() || self.needs_clean_stop(host)
+    }
+
     /// `wants_seal`: the cluster's epoch should end without dropping anything.
     pub fn due(&self, host: &Host, view: &View, wants_seal: bool) -> Option<Stop> {
         if !host.is_announced() {
@@ -104,7 +113,7 @@ impl Stops {
         }
         let (pause, has_retired) = (host.pause(), self.retirement == Retirement::Complete);
         // In a cluster a clean stop would end the epoch, so a pause waits for a release instead.
-        let is_needed = view.epoch().is_none() && (pause.awaits_clean_stop() || has_retired);
+        let is_needed = view.epoch().is_none() && self.needs_clean_stop(host);
         if is_needed && self.clean_stop.is_none() && view.outbox.is_queue_empty() {
             return Some(Stop::Clean);
         }

@@ -249,10 +249,15 @@ impl Replica {
     }
 
     fn propose_stop(&mut self) {
-        if !self.leads() || self.cluster.is_none() && self.host.keeps_executing() {
+        if !self.leads() {
             return;
         }
-        let stop = self.host.due_stop(&self.host_view(), self.wants_planned_seal());
+        let due_stop = || self.host.due_stop(&self.host_view(), self.wants_planned_seal());
+        if !self.host.may_need_stop(self.cluster.is_some()) {
+            debug_assert!(due_stop().is_none(), "a stop is due that was ruled out");
+            return;
+        }
+        let stop = due_stop();
         self.release_if_due(stop.is_some());
         let Some(stop) = stop else { return };
         let Some(index) = self.propose_controls(stop.entries()) else { return };
