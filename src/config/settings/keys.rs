@@ -208,7 +208,7 @@ pub const KEYS: &[Key] = &[
         name: "log_disk_bytes",
         default: "4 GiB",
         about: "How much the Raft log on disk grows between [checkpoints](snapshots.md#compaction). It can occupy three \
-                times this much.",
+                times this much, or more with a larger snapshot.",
         kind: Kind::Size { min: MIB, max: TIB, field: |settings| &mut settings.log_disk_bytes },
     },
     Key {
