@@ -193,6 +193,11 @@ fn a_backlog_takes_the_space_of_a_backup_that_was_not_fetched() {
         let (_, body) = exchange(&plan.socket("b"), &format!("POST /backup/{path}"), "");
         body.try_into().ok().map(u64::from_le_bytes)
     };
+    // The periodic task that drops backups also extends the chart.
+    let chart = || {
+        let page = String::from_utf8(exchange(&plan.socket("b"), "GET /", "").1).unwrap();
+        page.split("points=\"").nth(1).and_then(|it| it.split('"').next()).map(str::to_owned)
+    };
     (0..50).for_each(|_| write());
     let backup = format!("retained/{}", post("retain").unwrap());
     wait_for("the backup", || post(&backup) > Some(4_800_000));
@@ -209,6 +214,8 @@ fn a_backlog_takes_the_space_of_a_backup_that_was_not_fetched() {
             });
         };
         spill(5_000_000);
+        let before = chart();
+        wait_for("the periodic task", || chart() != before);
         let was_retained = post(&backup).is_some();
         spill(12_000_000);
         wait_for("the backup to be dropped", || post(&backup).is_none());
