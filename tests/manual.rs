@@ -1,4 +1,4 @@
-//! Checks the shell commands in the manual, and runs the quick ones.
+//! Checks the links and the shell commands in the manual, and runs the quick commands.
 
 use std::path::{Path, PathBuf};
 
@@ -73,4 +73,36 @@ fn the_documented_simulator_commands_run() {
         assert!(ran.status.success() && said.contains("all invariants hold"), "{line}: {said}");
     }
     assert!(std::fs::metadata(folder.path().join("story.txt")).unwrap().len() > 1000);
+}
+
+/// The fragment that links to a heading.
+fn anchor(heading: &str) -> String {
+    let kept = heading.trim_start_matches('#').trim().to_lowercase();
+    kept.chars()
+        .filter(|c| c.is_alphanumeric() || " -_".contains(*c))
+        .collect::<String>()
+        .replace(' ', "-")
+}
+
+#[test]
+fn every_link_of_the_pages_leads_somewhere() {
+    let mut links = 0;
+    for page in pages() {
+        let (text, folder) = (read(&page), page.parent().unwrap());
+        // A C++ lambda in a code block looks like a link.
+        let text: String = text.split("```").step_by(2).collect();
+        let targets = text.split("](").skip(1).filter_map(|rest| rest.split_once(')'));
+        for link in targets.map(|(link, _)| link).filter(|link| !link.contains("://")) {
+            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { folder.join(file) };
+            assert!(target.exists(), "{} links to {link}, which is not there", page.display());
+            let is_there = heading.is_empty()
+                || read(&target)
+                    .lines()
+                    .any(|line| line.starts_with('#') && anchor(line) == heading);
+            assert!(is_there, "{} links to {link}: no such heading", page.display());
+            links += 1;
+        }
+    }
+    assert!(links > 0, "found no links");
 }
