@@ -3,7 +3,7 @@
 #
 #   scripts/bench.sh [OPTION]...            runs the standard suite (options of `mako-raft-bench suite`)
 #   scripts/bench.sh --long [OPTION]...     runs ten minutes of full load (options of `mako-raft-bench endure`)
-#   scripts/bench.sh --report               regenerates the page, and prints every saved cell and goal
+#   scripts/bench.sh --report               regenerates the page, and prints the goals and all cells between regions
 #   scripts/bench.sh --stale                lists the saved results that predate a change to the library
 #   scripts/bench.sh --tls                  compares the library's TLS record layer with that of rustls
 #   scripts/bench.sh --against COMMIT [OPTION]...

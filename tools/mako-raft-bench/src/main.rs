@@ -85,6 +85,7 @@ fn obey(command: Command) -> Result<(), Wrong> {
         Command::Report { folder } => {
             report::write(&folder)?;
             report::print_goals(&folder)?;
+            report::print_endurance(&folder)?;
             wan::regenerate_report(&folder)?;
         }
         Command::Compare(options) => compare::run(&options)?,

@@ -50,7 +50,7 @@ pub fn write(out: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Prints the goals of the standard suite and of the endurance run, which the page leaves out.
+/// Prints the goals of the standard suite, which the page leaves out.
 ///
 /// # Errors
 /// The results cannot be read.
@@ -58,6 +58,14 @@ pub fn print_goals(out: &Path) -> Result<(), String> {
     if let Some(record) = Record::load(out)? {
         say!("{}", tables::goals(&goals::judge(&record.results)));
     }
+    Ok(())
+}
+
+/// Prints the saved endurance run.
+///
+/// # Errors
+/// It cannot be read.
+pub fn print_endurance(out: &Path) -> Result<(), String> {
     if let Some(endurance) = Endurance::load(&out.join(FOLDER))? {
         say!("{}", endurance.section());
     }
