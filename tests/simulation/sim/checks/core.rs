@@ -360,12 +360,14 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
     if !plan.is_durable() || !plan.has(Feature::Snapshots) || !plan.has(Feature::SmallLog) {
         return Ok(());
     }
-    // The leader must assume that a lost member still runs the first release.
+    // The leader must assume that a member runs the first release until it has seen otherwise.
     let is_held_at_level_0 = |shard| {
         let is_lost = |id| world.awake(id).is_none();
-        world.leader(shard).is_some_and(|it| it.status.level == Some(Level(0)))
-            && plan.has(Feature::FirstRelease)
-            && world.members(shard).into_iter().any(is_lost)
+        world.leader(shard).filter(|it| it.status.level == Some(Level(0))).is_some_and(|leader| {
+            let mut members = leader.status.voters.iter().chain(&leader.status.learners);
+            members.any(|it| *it != leader.me && !leader.seen.peers.contains_key(it))
+                || plan.has(Feature::FirstRelease) && world.members(shard).into_iter().any(is_lost)
+        })
     };
     if world.shards().any(is_held_at_level_0) {
         return Ok(());
