@@ -1,6 +1,7 @@
 //! The operator adds, moves, removes and replaces members while faults strike.
 
 use mako_raft::types::members::{MemberChange, MemberRequest, Verdict};
+use mako_raft::types::snapshot::DatabaseState;
 
 use crate::sim::checks::ensure;
 use crate::sim::checks::tolerance::{may_crash, may_lose};
@@ -102,6 +103,23 @@ pub(super) fn tend(world: &mut World, number: usize) {
             }
             false => {}
         }
+    }
+}
+
+/// Leadership is never transferred to a diverged replica. If all databases have diverged, a leader
+/// that is being removed therefore stays until it is restarted, as its status advises.
+pub(super) fn restart_diverged_leader(world: &mut World, shard: usize) {
+    let Some(leader) = world.leader(shard) else { return };
+    let voters = || world.running(shard).filter(|it| leader.status.voters.contains(&it.me));
+    let databases = || voters().filter(|it| !it.status.is_witness);
+    let is_due = leader.table.get(leader.me).is_some_and(|it| it.is_leaving)
+        && databases().all(|it| it.status.snapshot.database == DatabaseState::Diverged)
+        && databases().any(|it| it.id != leader.id)
+        && voters().filter(|it| it.has_seat()).count() > leader.status.voters.len() / 2 + 1;
+    if is_due {
+        let machine = leader.machine;
+        world.kill(machine, "its database has diverged, and it is being removed");
+        world.start(machine);
     }
 }
 

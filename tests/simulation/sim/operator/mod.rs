@@ -172,6 +172,8 @@ pub fn complete(world: &mut World) -> Struck {
     }
     if world.cx.plan.has(Feature::Watermark) {
         adopt_last_databases(world);
+    } else {
+        world.shards().for_each(|shard| members::restart_diverged_leader(world, shard));
     }
     // With little space to spill, a rebuild may need a pause of the load, and the replicas say so.
     world.cx.has_load = !world.cx.plan.has(Feature::SmallSpill);
