@@ -47,6 +47,8 @@ pub struct LineageHistory {
     pub tables: Vec<Arc<MemberTable>>,
     /// The machines that have had a seat in it.
     pub seated: BTreeMap<MachineId, ProcessId>,
+    /// The processes that have been voters in its Raft configuration.
+    promoted: BTreeSet<ProcessId>,
     /// The members that have run an earlier release, which does not report its address.
     pub earlier_members: BTreeSet<ProcessId>,
     /// The voters that it has added or moved.
@@ -60,12 +62,12 @@ impl LineageHistory {
         self.tables.last().expect("a lineage begins with a table")
     }
 
-    /// The voters to which `next` gives a new address. Those that have yet to join a restored or
+    /// The voters to which `next` gives a new address. Those that have yet to vote in a restored or
     /// forced lineage may move freely, and are left out.
     pub fn changed_by(&self, next: &MemberTable) -> Vec<ProcessId> {
         let is_recovering = matches!(self.origin, Origin::Restored | Origin::Forced);
         let is_changed = |member: &&MemberRecord| {
-            let is_exempt = is_recovering && !self.seated.values().any(|&id| id == member.id);
+            let is_exempt = is_recovering && !self.promoted.contains(&member.id);
             self.table().get(member.id).is_none_or(|it| it.address != member.address && !is_exempt)
         };
         next.staying().filter(|it| it.is_voter()).filter(is_changed).map(|it| it.id).collect()
@@ -226,6 +228,9 @@ impl History {
         let (Some(lineage), Some(member)) = (self.of_mut(process), process.status.member) else {
             return;
         };
+        if process.status.voter_members.contains(&member) {
+            lineage.promoted.insert(process.me);
+        }
         let has_moved = lineage.is_tracked(process.me)
             && machine_of(lineage.table(), process.me) == Some(process.machine)
             && process.table == *lineage.table();
