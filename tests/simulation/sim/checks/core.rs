@@ -287,14 +287,18 @@ fn has_lost_database(world: &World, core: &[MachineId], shard: usize) -> bool {
 }
 
 /// A host that saves only committed state counts as clean after it has lost logs, but it would execute
-/// on top of them. A leader whose callback hangs therefore does not give way to it.
+/// on top of them. A leader whose callback hangs therefore does not give way to it. Nor does an earlier
+/// release give way to a replica that it has no link to, because it gets no reports of links.
 fn has_only_right_database_hung(world: &World, core: &[MachineId], shard: usize) -> bool {
     let is_hung = |it: &Process| !core.contains(&it.machine) && it.applier.is_blocked();
     let mut clean =
         world.running(shard).filter(|it| core.contains(&it.machine) && is_clean(world, it.machine));
-    world.leader(shard).is_some_and(is_hung)
-        && clean.clone().next().is_some()
-        && clean.all(|it| it.status.lost_accepted)
+    let Some(leader) = world.leader(shard).filter(|it| is_hung(it)) else { return false };
+    let is_hidden = |it: &Process| {
+        !leader.software.has_observations()
+            && world.network.free_since(leader.machine, it.machine).is_none()
+    };
+    clean.clone().next().is_some() && clean.all(|it| it.status.lost_accepted || is_hidden(it))
 }
 
 fn check_memory(world: &World, core: &[MachineId]) -> Checked {
