@@ -5,6 +5,7 @@ mod certificates;
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use mako_raft::{
 use parking_lot::Mutex;
 
 use crate::fixture::{eventually, shut_down, Layout, Lists};
+use crate::golden::exchange;
 use crate::harness::SOON;
 
 /// A transaction is its timestamp.
@@ -129,10 +131,19 @@ fn a_transaction_is_acknowledged_once_every_shard_has_passed_it_and_undone_other
     shut_down(&shards);
 }
 
+fn socket(layout: &Layout, shard: usize) -> PathBuf {
+    layout.directory.path().join(format!("{shard}.sock"))
+}
+
 /// Two shards in epoch 1.
 fn running_pair(layout: &Layout) -> ([Shard; 2], [Cluster; 2], [Arc<Numbers>; 2]) {
     let hosts = [(); 2].map(|()| Arc::<Numbers>::default());
-    let start = |it| Shard::start(builder(layout, it).build().unwrap(), hosts[it].clone()).unwrap();
+    let start = |it| {
+        let builder = builder(layout, it)
+            .set("control_socket", socket(layout, it).to_str().unwrap())
+            .set("pause_timeout_ms", "600000");
+        Shard::start(builder.build().unwrap(), hosts[it].clone()).unwrap()
+    };
     let shards = [0, 1].map(start);
     hosts.iter().for_each(|it| _ = await_epoch(it, 1));
     let clusters = shards.each_ref().map(|it| it.cluster().unwrap().clone());
@@ -171,11 +182,11 @@ fn a_channel_wakes_its_thread_when_the_epoch_ends_and_closes_once_all_shards_hav
     let layout = Layout::new();
     let (shards, [near, far], hosts) = running_pair(&layout);
     let (caller, helper) = (near.open_channel(1, 1, 0).unwrap(), far.accept_channel().unwrap());
-    // The stop callback waits for this lock, so that shard cannot leave the epoch.
-    let stop = hosts[1].executing.lock();
+    // A planned end, unlike a takeover, waits for the stop callback, which waits for this lock.
+    let stop = hosts[0].executing.lock();
     std::thread::scope(|scope| {
         let waiting = scope.spawn(|| helper.receive(SOON));
-        far.call_failed(1);
+        exchange(&socket(&layout, 1), "POST /cluster/backup", "");
         assert_eq!(waiting.join().unwrap(), Err(ChannelError::EpochEnded));
     });
     caller.send(b"late", SOON).unwrap();
