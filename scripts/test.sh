@@ -92,6 +92,7 @@ quick_tests() {
     programs+=(--test "$program")
   done
   cargo_test --exclude mako-raft-library --lib "${programs[@]}"
+  cargo_test --test manual -- every_link
   cargo_test --test simulation -- scenarios a_calm_shard
 }
 
