@@ -133,8 +133,8 @@ fn a_failure_of_any_step_shows_in_the_last_line_and_the_exit_status() {
         ("scripts/test.sh", "bin/ctest", "exit 0", "9 passed, 2 failed"),
         ("scripts/test.sh", "scripts/plant.sh", "exit 1", "16 passed, 1 failed"),
         ("scripts/test.sh", "scripts/demo.sh", "exit 1", "19 passed, 1 failed"),
-        ("scripts/test.sh --quick", "bin/cmake", "exit 1", "6 passed, 0 failed"),
-        ("scripts/test.sh --quick", "bin/cargo", failing_tests, "2 passed, 4 failed"),
+        ("scripts/test.sh --quick", "bin/cmake", "exit 1", "9 passed, 0 failed"),
+        ("scripts/test.sh --quick", "bin/cargo", failing_tests, "3 passed, 6 failed"),
     ] {
         let sandbox = passing_suite();
         sandbox.fake(file, script);
