@@ -5,7 +5,6 @@ mod certificates;
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
-use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -131,16 +130,12 @@ fn a_transaction_is_acknowledged_once_every_shard_has_passed_it_and_undone_other
     shut_down(&shards);
 }
 
-fn socket(layout: &Layout, shard: usize) -> PathBuf {
-    layout.directory.path().join(format!("{shard}.sock"))
-}
-
 /// Two shards in epoch 1.
 fn running_pair(layout: &Layout) -> ([Shard; 2], [Cluster; 2], [Arc<Numbers>; 2]) {
     let hosts = [(); 2].map(|()| Arc::<Numbers>::default());
     let start = |it| {
         let builder = builder(layout, it)
-            .set("control_socket", socket(layout, it).to_str().unwrap())
+            .set("control_socket", layout.socket(&it.to_string()).to_str().unwrap())
             .set("pause_timeout_ms", "600000");
         Shard::start(builder.build().unwrap(), hosts[it].clone()).unwrap()
     };
@@ -186,7 +181,7 @@ fn a_channel_wakes_its_thread_when_the_epoch_ends_and_closes_once_all_shards_hav
     let stop = hosts[0].executing.lock();
     std::thread::scope(|scope| {
         let waiting = scope.spawn(|| helper.receive(SOON));
-        exchange(&socket(&layout, 1), "POST /cluster/backup", "");
+        exchange(&layout.socket("1"), "POST /cluster/backup", "");
         assert_eq!(waiting.join().unwrap(), Err(ChannelError::EpochEnded));
     });
     caller.send(b"late", SOON).unwrap();

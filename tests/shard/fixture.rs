@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::io::{self, Read, Write};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -116,6 +117,10 @@ impl Layout {
 
     pub fn address(&self, number: usize) -> String {
         format!("{}:{}", self.host, 7001 + number)
+    }
+
+    pub fn socket(&self, name: &str) -> PathBuf {
+        self.directory.path().join(format!("{name}.sock"))
     }
 
     pub fn builder(&self, name: &str) -> Builder {

@@ -270,10 +270,6 @@ impl Plan {
         (Self { is_proxied: true, ..self }, network)
     }
 
-    pub fn socket(&self, name: &str) -> std::path::PathBuf {
-        self.layout.directory.path().join(format!("{name}.sock"))
-    }
-
     pub fn member(&self, name: &str) -> Member {
         self.launch(name, Default::default())
     }
@@ -293,7 +289,7 @@ impl Plan {
         let Self { ref layout, execution, lacks_snapshots, save_mode, has_files, .. } = *self;
         let mut builder =
             if self.is_durable { layout.builder(name) } else { layout.in_memory(name) };
-        builder = builder.set("control_socket", self.socket(name).to_str().unwrap());
+        builder = builder.set("control_socket", self.layout.socket(name).to_str().unwrap());
         if let Some(at) = NAMES.iter().position(|&it| it == name).filter(|_| self.is_proxied) {
             builder = builder.set("listen", &layout.address(at + 100));
         }
@@ -324,12 +320,13 @@ impl Plan {
     }
 
     pub fn get(&self, name: &str, path: &str) -> String {
-        String::from_utf8(exchange(&self.socket(name), &format!("GET {path}"), "").1).unwrap()
+        String::from_utf8(exchange(&self.layout.socket(name), &format!("GET {path}"), "").1)
+            .unwrap()
     }
 
     /// Does what `mako-raft snapshot --adopt` does.
     pub fn adopt(&self, member: &Member) -> Result<(), String> {
-        let socket = self.socket(&member.shard.report().process);
+        let socket = self.layout.socket(&member.shard.report().process);
         let (head, body) = exchange(&socket, "POST /snapshot/adopt", "");
         if !head.contains(" 200 ") {
             return Err(String::from_utf8(body).unwrap());

@@ -190,12 +190,12 @@ fn a_backlog_takes_the_space_of_a_backup_that_was_not_fetched() {
         });
     };
     let post = |path: &str| {
-        let (_, body) = exchange(&plan.socket("b"), &format!("POST /backup/{path}"), "");
+        let (_, body) = exchange(&plan.layout.socket("b"), &format!("POST /backup/{path}"), "");
         body.try_into().ok().map(u64::from_le_bytes)
     };
     // The periodic task that drops backups also extends the chart.
     let chart = || {
-        let page = String::from_utf8(exchange(&plan.socket("b"), "GET /", "").1).unwrap();
+        let page = String::from_utf8(exchange(&plan.layout.socket("b"), "GET /", "").1).unwrap();
         page.split("points=\"").nth(1).and_then(|it| it.split('"').next()).map(str::to_owned)
     };
     (0..50).for_each(|_| write());

@@ -5,7 +5,7 @@
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -126,23 +126,19 @@ impl Operator {
         Self { layout: Layout::new(), transcript: String::new() }
     }
 
-    fn socket(&self, name: &str) -> PathBuf {
-        self.layout.directory.path().join(format!("{name}.sock"))
-    }
-
     fn start(&self, name: &str) -> Replica {
         let builder = self.layout.builder(name).bootstrap(BootstrapMode::Manual);
-        let builder = builder.set("control_socket", self.socket(name).to_str().unwrap());
+        let builder = builder.set("control_socket", self.layout.socket(name).to_str().unwrap());
         Replica::start(&builder, Execution::AfterCommit)
     }
 
     /// The response, with placeholders for what differs from one shard to the next.
     fn ask(&self, name: &str, request: &str, headers: &str) -> String {
-        let (head, body) = exchange(&self.socket(name), request, headers);
+        let (head, body) = exchange(&self.layout.socket(name), request, headers);
         let head = head.replace(&format!("Length: {}\r", body.len()), "Length: LENGTH\r");
         let body = String::from_utf8(body).ok().filter(|text| !text.contains('\0'));
         let mut text = head.replace("\r\n", "\n") + body.as_deref().unwrap_or("(binary)");
-        let (_, status) = exchange(&self.socket(name), "GET /status", "");
+        let (_, status) = exchange(&self.layout.socket(name), "GET /status", "");
         let status: serde_json::Value = serde_json::from_slice(&status).unwrap();
         if let Some(lineage) = status["replica"]["lineage"]["id"].as_str() {
             text = text.replace(lineage, "LINEAGE");
