@@ -198,6 +198,19 @@ fn a_channel_wakes_its_thread_when_the_epoch_ends_and_closes_once_all_shards_hav
 }
 
 #[test]
+fn a_failed_call_ends_the_wait_on_a_channel() {
+    let layout = Layout::new();
+    let (shards, [near, far], _) = running_pair(&layout);
+    let (_caller, helper) = (near.open_channel(1, 1, 0).unwrap(), far.accept_channel().unwrap());
+    let waiting = std::thread::spawn(move || helper.receive(SOON));
+    far.call_failed(1);
+    // All shards may have left the epoch by the time that the thread runs.
+    let result = waiting.join().unwrap();
+    assert!(matches!(result, Err(ChannelError::EpochEnded | ChannelError::Closed)), "{result:?}");
+    shut_down(&shards);
+}
+
+#[test]
 fn a_host_that_cannot_undo_is_refused() {
     let layout = Layout::new();
     let started = Shard::start(builder(&layout, 0).build().unwrap(), Arc::new(Lists::default()));
