@@ -7,7 +7,7 @@ set -euo pipefail
 . "$(dirname "$0")/tools.sh"
 cd "$root_dir" || exit 1
 
-copied=(Cargo.toml Cargo.lock build.rs cbindgen.toml src include tests benches configs examples tools ctest/process_test README.md docs)
+copied=(Cargo.toml Cargo.lock build.rs cbindgen.toml crates src include tests benches configs examples tools ctest/process_test README.md docs)
 copy=$root_dir/target/planted
 # Above this folder git looks for no repository: a patch is then applied where it is called.
 export GIT_CEILING_DIRECTORIES=$root_dir/target
@@ -16,7 +16,7 @@ trap 'rm -rf "$stage"' EXIT
 
 # The files that only the copy has.
 new_files() { # DIRECTORY
-  cp tests/planted/switch.rs "$1/src/replica/planted.rs"
+  cp tests/planted/switch.rs "$1/crates/base/src/types/planted.rs"
   cp tests/planted/found.rs "$1/tests/simulation/planted.rs"
   cp tests/planted/mends.rs "$1/tests/simulation/mends.rs"
 }
@@ -25,7 +25,9 @@ plant() {
   tar -cf - "${copied[@]}" | tar -xf - -C "$stage"
   new_files "$stage"
   # Else cargo takes what is built of one for what is built of the other, where both share a target directory.
-  sed -i '/^name = "mako-raft"$/{n;s/"$/+planted"/}' "$stage/Cargo.toml" "$stage/Cargo.lock"
+  sed -i '/^version = /s/"$/+planted"/' "$stage/Cargo.toml"
+  sed -i -E '/^name = "(mako-raft.*|process-test)"$/{n;s/"$/+planted"/}' "$stage/Cargo.lock"
+  sed -i 's/^name = "simulate"$/name = "simulate-planted"/' "$stage/tests/simulation/Cargo.toml"
   sed -i 's/^name = "mako_raft"$/name = "mako_raft_planted"/' "$stage/tools/library/Cargo.toml"
   local patch
   for patch in tests/planted/*.patch; do
@@ -46,13 +48,13 @@ plant() {
 
 save() {
   [ -d "$copy" ] || wrong_line "there is no copy to save from: run scripts/plant.sh first"
-  cp "$copy/src/replica/planted.rs" tests/planted/switch.rs
+  cp "$copy/crates/base/src/types/planted.rs" tests/planted/switch.rs
   cp "$copy/tests/simulation/planted.rs" tests/planted/found.rs
   cp "$copy/tests/simulation/mends.rs" tests/planted/mends.rs
-  tar -cf - src tests | tar -xf - -C "$stage"
+  tar -cf - crates src tests | tar -xf - -C "$stage"
   new_files "$stage"
   rm -f tests/planted/*.patch
-  (cd "$copy" && find src tests/simulation -name '*.rs') | sort | while read -r file; do
+  (cd "$copy" && find crates src tests/simulation -name '*.rs') | sort | while read -r file; do
     cmp -s "$stage/$file" "$copy/$file" && continue
     diff -U1 --label "a/$file" --label "b/$file" "$stage/$file" "$copy/$file" \
       >"tests/planted/$(basename "$(dirname "$file")")-$(basename "$file" .rs).patch" || [ $? -eq 1 ]

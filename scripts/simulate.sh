@@ -12,5 +12,5 @@
 set -eu
 cd "$(dirname "$0")/.."
 # With --workspace, which cargo run lacks, this reuses the build of the tests.
-cargo build --quiet --locked --workspace --example simulate
-exec "${CARGO_TARGET_DIR:-target}/debug/examples/simulate" "$@"
+cargo build --quiet --locked --profile test --workspace --bin simulate
+exec "${CARGO_TARGET_DIR:-target}/debug/simulate" "$@"

@@ -54,7 +54,7 @@ planted() {
     need_tools
     build_tests Debug process_test node own_names
     scripts/plant.sh
-    cargo build --quiet --locked --workspace --lib --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-$root_dir/target}"
+    cargo build --quiet --locked --profile test --workspace --lib --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-$root_dir/target}"
     mkdir -p "$build/planted"
     cp "${CARGO_TARGET_DIR:-$root_dir/target}/debug/libmako_raft_planted.so" "$build/planted/libmako_raft.so.0"
     LD_LIBRARY_PATH="$build/planted" campaign --planted
@@ -149,11 +149,11 @@ esac
 minutes="${1:-60}"
 whole_number MINUTES "$minutes"
 [ $# -le 1 ] || wrong_line "nothing is done with \"$2\""
-cargo build --quiet --locked --workspace --example simulate
+cargo build --quiet --locked --profile test --workspace --bin simulate
 work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
 # A copy, so that every seed runs on the same code even if the source is rebuilt meanwhile.
-cp "${CARGO_TARGET_DIR:-$root_dir/target}/debug/examples/simulate" "$work/simulate"
+cp "${CARGO_TARGET_DIR:-$root_dir/target}/debug/simulate" "$work/simulate"
 touch "$work/failures" "$work/batches"
 cores=$(nproc)
 batch=50

@@ -62,24 +62,22 @@
 #[doc(hidden)]
 pub mod backup;
 mod compat;
-pub mod config;
 pub mod helper;
-#[doc(hidden)]
-pub mod memory;
-#[doc(hidden)]
-pub mod replica;
 #[doc(hidden)]
 pub mod runtime;
 pub mod shard;
+
+use mako_raft_base::sys;
 #[doc(hidden)]
-pub mod storage;
-mod sys;
+pub use mako_raft_base::types;
+#[doc(inline)]
+pub use mako_raft_config::config;
 #[doc(hidden)]
-pub mod tls;
+pub use mako_raft_replica::replica;
 #[doc(hidden)]
-pub mod transport;
+pub use mako_raft_storage::storage;
 #[doc(hidden)]
-pub mod types;
+pub use mako_raft_transport::{memory, tls, transport};
 
 #[doc(inline)]
 pub use shard::{Applied, Error, Execution, Host, HostError, Log, Pending, Shard, State};

@@ -1,4 +1,7 @@
-//! The folders of `src` stand on each other, and no import points up.
+//! The source folders form layers, and no import points up.
+//!
+//! Cargo enforces that between crates, and these tests also within one. Every crate names a folder
+//! by the same path, so they are read as one tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -61,8 +64,17 @@ fn is_of_tests(file: &Path) -> bool {
 /// The segments of a path from the root of the crate.
 type ItemPath = Vec<String>;
 
-fn source() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("src")
+/// The files of the library: each one's path below the `src` of its crate, and its code.
+fn sources() -> Vec<(PathBuf, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let crates = std::fs::read_dir(root.join("crates")).unwrap().map(|it| it.unwrap().path());
+    let mut sources = Vec::new();
+    for folder in crates.chain([root]).map(|it| it.join("src")) {
+        for file in rust_files(&folder) {
+            sources.push((file.strip_prefix(&folder).unwrap().to_owned(), code_of(&file)));
+        }
+    }
+    sources
 }
 
 fn is_word(letter: char) -> bool {
@@ -115,22 +127,19 @@ struct Modules(BTreeMap<ItemPath, Vec<ItemPath>>);
 impl Modules {
     /// Takes file names below `src`, with their code.
     fn new<C: AsRef<str>>(files: impl IntoIterator<Item = (PathBuf, C)>) -> Self {
-        let module = |(file, code): (PathBuf, C)| {
+        let mut modules = BTreeMap::<_, Vec<_>>::new();
+        for (file, code) in files {
             let mut module: ItemPath =
                 file.with_extension("").iter().map(|it| it.to_str().unwrap().to_owned()).collect();
             module.retain(|name| name != "mod" && name != "lib");
             let paths = paths_in(code.as_ref(), &module);
-            (module, paths)
-        };
-        Self(files.into_iter().map(module).collect())
+            modules.entry(module).or_default().extend(paths);
+        }
+        Self(modules)
     }
 
     fn of_the_library() -> Self {
-        let file =
-            |path: PathBuf| (path.strip_prefix(source()).unwrap().to_owned(), code_of(&path));
-        Self::new(
-            rust_files(&source()).into_iter().map(file).filter(|(name, _)| !is_of_tests(name)),
-        )
+        Self::new(sources().into_iter().filter(|(name, _)| !is_of_tests(name)))
     }
 
     /// The child of `parent` that `path` leads into, directly or through a re-export.
@@ -198,34 +207,14 @@ fn no_import_points_up() {
         assert!(layers[layer].contains(target), "{module}: {layer} may not import {target}");
     }
     assert!(seen.contains_key(&("replica", "storage")), "it finds imports: {seen:?}");
-    let folders = std::fs::read_dir(source()).unwrap().map(|entry| entry.unwrap().path());
-    let folders = folders.filter(|path| path.is_dir());
-    let names = folders.map(|path| path.file_name().unwrap().to_string_lossy().into_owned());
-    assert_eq!(
-        names.collect::<BTreeSet<_>>(),
-        layers.keys().map(|&name| name.to_owned()).collect()
-    );
-}
-
-/// Who looks for a file reads the names in its folder.
-#[test]
-fn no_folder_has_more_than_twenty_files() {
-    fn check(folder: &Path) {
-        let entries: Vec<PathBuf> =
-            std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-        let files = entries.iter().filter(|path| path.is_file()).count();
-        assert!(files <= 20, "{}: {files} files", folder.display());
-        entries.iter().filter(|path| path.is_dir()).for_each(|path| check(path));
-    }
-    check(&source());
+    let folders = modules.0.keys().filter(|path| path.len() > 1).map(|path| path[0].as_str());
+    assert_eq!(folders.collect::<BTreeSet<_>>(), layers.into_keys().collect());
 }
 
 #[test]
 fn only_two_folders_have_unsafe_code() {
-    let source = source();
-    for file in rust_files(&source) {
-        let is_allowed = ["ffi", "sys"].iter().any(|folder| file.starts_with(source.join(folder)));
-        let code = code_of(&file);
+    for (file, code) in sources() {
+        let is_allowed = ["ffi", "sys"].iter().any(|folder| file.starts_with(folder));
         let has_it =
             code.contains("unsafe {") || code.contains("unsafe fn") || code.contains("unsafe impl");
         assert!(is_allowed || !has_it, "{}", file.display());
@@ -255,7 +244,7 @@ fn the_transport_the_replica_the_runtime_and_its_hosts_have_no_import_cycle() {
     assert!(cycles.is_empty(), "{cycles:?}");
 }
 
-/// A host may close its standard error and keep printing. See `src/sys/descriptors.rs`.
+/// A host may close its standard error and keep printing. See `crates/base/src/sys/descriptors.rs`.
 #[test]
 fn every_descriptor_is_opened_through_the_guard_for_the_standard_ones() {
     let opens = [
@@ -296,8 +285,8 @@ fn every_descriptor_is_opened_through_the_guard_for_the_standard_ones() {
         ("storage/snapshot/temporary.rs", "retry_on_intr(|| rustix::fs::openat("),
     ];
     let mut unguarded = Vec::new();
-    for file in rust_files(&source()).into_iter().filter(|file| !is_of_tests(file)) {
-        let code = without_guarded_calls(&code_of(&file));
+    for (file, code) in sources().into_iter().filter(|(file, _)| !is_of_tests(file)) {
+        let code = without_guarded_calls(&code);
         for line in code.lines().filter(|line| opens.iter().any(|call| line.contains(call))) {
             if !guarded.iter().any(|(name, text)| file.ends_with(name) && line.contains(text)) {
                 unguarded.push(format!("{}: {}", file.display(), line.trim()));

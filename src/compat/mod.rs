@@ -3,10 +3,11 @@
 //! Each item is re-exported at its released path by one `pub use crate::compat::...` line, and the
 //! library's behaviour depends on none of them. `tests/releases/` uses them as a host does.
 //!
-//! - `config.rs`: `config::settings::Grouping`
 //! - `status_endpoint.rs`: `helper::status_endpoint`
 //! - `member_commands.rs`: `helper::status::member_commands`
-//! - `ffi.rs`, `replica.rs`, `runtime.rs`, `storage.rs`: public internal items that have been renamed or moved
+//! - `ffi.rs`, `runtime.rs`: public internal items that have been renamed or moved
+//!
+//! A crate in `crates/` keeps its former names in its own `compat.rs`.
 //!
 //! Deprecated fields and methods are with their types: `Settings::grouping`,
 //! `RestoreOrder::formations` and `LogBytes::new`.
@@ -18,10 +19,7 @@
 
 #![allow(deprecated, reason = "this module defines the deprecated items")]
 
-pub mod config;
 pub mod ffi;
 pub mod member_commands;
-pub mod replica;
 pub mod runtime;
 pub mod status_endpoint;
-pub mod storage;

@@ -150,7 +150,7 @@ pub trait Host: Send + Sync + 'static {
     fn capture(&self, _partition: u32) -> io::Result<()> {
         match self.save_mode() {
             SaveMode::Captured => Err(io::Error::other("SaveMode::Captured needs Host::capture")),
-            SaveMode::Blocking | SaveMode::LiveScan => Ok(()),
+            _ => Ok(()),
         }
     }
 

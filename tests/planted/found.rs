@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use mako_raft::replica::planted::{plant, Bug};
+use mako_raft::types::planted::{plant, Bug};
 
 use crate::sim::checks::Checked;
 use crate::sim::plan::{Profile, Request};

@@ -1,7 +1,7 @@
 //! Each mend that a scenario stands for is taken out, and the scenario must then come out otherwise: in
 //! what it tells of the bug, not just anywhere.
 
-use mako_raft::replica::planted::{plant, Bug};
+use mako_raft::types::planted::{plant, Bug};
 
 use crate::regressions::{failovers, newcomer_has_a_seat};
 use crate::sim::plan::{Profile, Request};
@@ -12,9 +12,7 @@ use crate::sim::transcript::play;
 /// Plays the transcript whose name begins with `number`, without the mend. When a command is in vain or an invariant
 /// broken, which ends it, `telling` must be what is said then; else it must come more or less often than in the file.
 fn tells(bug: Bug, number: &str, telling: &str) {
-    let directory =
-        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/transcripts");
-    let paths = std::fs::read_dir(directory)
+    let paths = std::fs::read_dir(crate::scenarios::DIRECTORY)
         .expect("the folder exists")
         .map(|entry| entry.expect("readable").path());
     let named = |path: &std::path::PathBuf| {

@@ -137,16 +137,16 @@ pub fn plant(bug: Option<Bug>) {
     PLANTED.with(|planted| planted.set(bug));
 }
 
-/// Whether a bug is on: `crate::planted!(VoteTwice)`. A file that has one needs no import, which others would change.
+/// Whether a bug is on: `crate::types::planted!(VoteTwice)`. A file that has one needs no import, which others would change.
 #[macro_export]
 macro_rules! planted {
     ($bug:ident) => {
-        $crate::replica::planted::has($crate::replica::planted::Bug::$bug)
+        $crate::types::planted::has($crate::types::planted::Bug::$bug)
     };
 }
 
 /// Of a change of members: nobody in this thread has asked for it before.
-pub(crate) fn is_new(change: &impl std::fmt::Display) -> bool {
+pub fn is_new(change: &impl std::fmt::Display) -> bool {
     thread_local! {
         static SEEN: RefCell<BTreeSet<String>> = RefCell::default();
     }

@@ -19,6 +19,7 @@ mod regressions;
 mod retention;
 mod scenarios;
 mod script;
-mod sim;
 mod takeover;
 mod undo;
+
+use simulator::sim;

@@ -1,6 +1,6 @@
 //! `scripts/simulate.sh`: runs seeds, or one seed again with its transcript.
 
-mod sim;
+use simulator::sim;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;

@@ -90,7 +90,7 @@ impl Peer {
             1 => (TLS13_AES_256_GCM_SHA384, &aead::AES_256_GCM, hmac::HMAC_SHA384),
             _ => (TLS13_CHACHA20_POLY1305_SHA256, &aead::CHACHA20_POLY1305, hmac::HMAC_SHA256),
         };
-        // The library uses ring too; src/tls/verifier.rs says why.
+        // The library uses ring too; crates/transport/src/tls/verifier.rs says why.
         #[allow(deprecated)]
         let defaults = rustls::crypto::ring::default_provider();
         let provider = CryptoProvider { cipher_suites: vec![suite], ..defaults }.into();

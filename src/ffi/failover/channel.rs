@@ -31,7 +31,7 @@ fn run(body: impl FnOnce() -> Result<(), ChannelError>) -> mako_raft_status {
         ChannelError::EpochEnded => mako_raft_status::MAKO_RAFT_UNAVAILABLE,
         ChannelError::TimedOut => mako_raft_status::MAKO_RAFT_UNFINISHED,
         ChannelError::Closed => mako_raft_status::MAKO_RAFT_SHUT_DOWN,
-        ChannelError::Failed(_) => mako_raft_status::MAKO_RAFT_IO,
+        _ => mako_raft_status::MAKO_RAFT_IO,
     };
     checked_with(|| body().map_err(|error| (status(&error), error.to_string())))
 }

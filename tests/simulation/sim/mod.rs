@@ -10,9 +10,6 @@
 //! - `coverage.rs`, `situations.rs`: what the runs have reached
 //! - `transcript.rs`: scripted runs
 
-// The tests and the command each use only a part of this module.
-#![allow(dead_code)]
-
 #[macro_use]
 pub mod table;
 

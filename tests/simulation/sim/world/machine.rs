@@ -153,7 +153,7 @@ impl Machine {
     }
 
     /// The table and the id of its next process, or why the library would refuse to start. The
-    /// library's own rules, in `src/config/members/resolve.rs`, work on real files.
+    /// library's own rules, in `crates/config/src/config/members/resolve.rs`, work on real files.
     pub fn identity(&self, is_manual: bool) -> Result<(Arc<MemberTable>, ProcessId), &'static str> {
         let (storage, name) = (&self.storage, self.effective_name());
         if self.has_disk && storage.name.is_some() && storage.name != name {

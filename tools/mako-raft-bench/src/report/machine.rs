@@ -23,8 +23,8 @@ pub fn describe() -> String {
 }
 
 /// A change below these paths can change a figure.
-const LIBRARY_PATHS: [&str; 5] =
-    [":/src", ":/include", ":/tools/library", ":/Cargo.toml", ":/Cargo.lock"];
+const LIBRARY_PATHS: [&str; 6] =
+    [":/crates", ":/src", ":/include", ":/tools/library", ":/Cargo.toml", ":/Cargo.lock"];
 
 /// `None` if it fails.
 fn git(directory: &Path, arguments: &[&str]) -> Option<String> {

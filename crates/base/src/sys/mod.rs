@@ -1,0 +1,31 @@
+//! What the library asks of the operating system beside files, sockets and threads. Imports nothing of ours.
+//!
+//! - `affinity.rs`: the cores on which a thread runs
+//! - `cancel.rs`: threads that the host cancels
+//! - `descriptors.rs`: the numbers of open files and sockets
+//! - `exit.rs`: being the first to run when the process exits
+//! - `joining.rs`: waiting for a thread's very end, but not for ever
+//! - `limits.rs`: the process's limits
+//! - `pages.rs`: taking page faults ahead of time
+//! - `python.rs`: running before a Python interpreter shuts down
+//! - `sanitizer.rs`: annotations for a host under ThreadSanitizer
+//! - `seccomp.rs`: refusing a system call, for the unit tests of several crates
+//! - `signals.rs`: the host's signal handlers, which run on the host's threads
+//! - `tcp.rs`: the kernel's view of a connection
+//! - `termination.rs`: cleaning up when a signal ends the command
+
+#![allow(unsafe_code)]
+
+pub mod affinity;
+pub mod cancel;
+pub mod descriptors;
+pub mod exit;
+pub mod joining;
+pub mod limits;
+pub mod pages;
+pub mod python;
+pub mod sanitizer;
+pub mod seccomp;
+pub mod signals;
+pub mod tcp;
+pub mod termination;
