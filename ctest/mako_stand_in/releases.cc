@@ -1,6 +1,6 @@
 // What the headers of earlier releases have stored, and what they do with today's logs:
 //
-//   releases ee264b32|3ac14c7c SNAPSHOT
+//   releases ee264b32|3ac14c7c|9b1a0a26 SNAPSHOT
 //
 // save_tables of each release wrote its snapshot_RELEASE.bin on a little-endian machine, from the
 // rows that are listed here. Those files must never be regenerated. mako_dbtest_narrow covers the
@@ -114,6 +114,49 @@ void check(stand_in::Stream snapshot) {
 }
 
 }  // namespace release_3ac14c7c
+
+// Version 0.5.0, with format 3. It has the same rows, and the names of the tables.
+namespace release_9b1a0a26 {
+
+using release_3ac14c7c::saved_rows;
+using namespace std::string_view_literals;
+
+// What hash_tables returned, with digest version 3.
+constexpr uint64_t kSavedDigest = 0x387f19417e5f92bb;
+
+// The log with which that release recorded these names.
+constexpr uint64_t kMarkerTimestamp = 0x7'0000'0008;
+constexpr std::string_view kMarker =
+    "\0\0\0\0\0\0\xff\xff\xff\xfftables"
+    "\x08\0\0\0\7\0\0\0"
+    "\7\0\0\0squares\5\0\0\0notes\5\0\0\0empty\6\0\0\0binary"sv;
+
+void check(stand_in::Stream snapshot) {
+  const TableNames names = {"squares", "notes", "empty", "binary"};
+  CHECK(ByteReader(snapshot.bytes).number<uint32_t>() == 0x4d4b0003);
+  stand_in::OfflineShard shard;
+  shard.tables.overwrite(3, {"not in the snapshot", "value", 10});
+  const ShardFlags flags = read_snapshot_header(snapshot);
+  CHECK(flags.is_populated && flags.is_wide && flags.names == names);
+  CHECK(load_tables(shard.tables, flags, snapshot) == 2'000'000'000'000'000);
+  CHECK(snapshot.remaining() == 0 && shard.rows() == saved_rows());
+
+  CHECK(TableMarker::is_one(kMarker));
+  const TableMarker marker = TableMarker::decode(kMarker);
+  CHECK(marker.timestamp == kMarkerTimestamp && marker.names == names);
+
+  // That release declares host format 1, so it must be able to read what is written in that format.
+  stand_in::Stream saved;
+  save_tables(shard.tables, flags, saved);
+  CHECK(saved.bytes == snapshot.bytes && marker.encode() == kMarker);
+
+  // This digest leaves out deleted rows.
+  CHECK(kNamedDigestVersion == 3 && shard.hash(flags) == kSavedDigest);
+  shard.tables.overwrite(3, {"also deleted", "B", 10});
+  CHECK(shard.hash(flags) == kSavedDigest);
+}
+
+}  // namespace release_9b1a0a26
 }  // namespace
 
 // NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.
@@ -122,7 +165,9 @@ int main(int argc, char** argv) {
   CHECK(argc == 3);
   stand_in::OfflineShard::set_up_process();
   const std::map<std::string, void (*)(stand_in::Stream)> checks = {
-      {"ee264b32", &release_ee264b32::check}, {"3ac14c7c", &release_3ac14c7c::check}};
+      {"ee264b32", &release_ee264b32::check},
+      {"3ac14c7c", &release_3ac14c7c::check},
+      {"9b1a0a26", &release_9b1a0a26::check}};
   checks.at(argv[1])(stand_in::Stream::from_file(argv[2]));
   return 0;
 }

@@ -17,7 +17,8 @@ pub struct Release<'a> {
 impl<'a> Release<'a> {
     /// `None` if no release has that level.
     pub fn new(host: &'a Path, level: &str) -> Option<Self> {
-        Some(Self { host, level: ["2", "5", "7", "9"].into_iter().find(|&known| known == level)? })
+        let level = ["2", "5", "7", "9", "10"].into_iter().find(|&known| known == level)?;
+        Some(Self { host, level })
     }
 }
 

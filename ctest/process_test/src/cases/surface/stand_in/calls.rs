@@ -1,4 +1,4 @@
-//! The calls between two shards of one replica. The test itself plays version 0.4.0.
+//! The calls between two shards of one replica. The test itself plays versions 0.4.0 and 0.5.0.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -8,6 +8,7 @@ use std::process::Command;
 use super::create_cluster;
 use super::peers::replica::{assert_error, number, run, start};
 use super::peers::wire::{self, Wire, ABORT, DONE, GET, HELLO, LOCK_AND_VALIDATE, REFUSED};
+use super::peers::wire::{CALL_VERSION, SCAN, TABLES_DIFFER};
 use crate::harness::sandbox::Sandbox;
 use crate::harness::{skip, topology, wait};
 use crate::network::{Connection, Firewall};
@@ -20,6 +21,8 @@ cases! {
     the_old_port_is_open_only_until_every_leader_has_channels,
     a_helper_serves_a_worker_of_0_4_0,
     a_worker_sends_no_scan_to_a_helper_of_0_4_0,
+    a_helper_serves_a_worker_of_0_5_0,
+    a_worker_scans_through_a_helper_of_0_5_0,
 }
 
 /// Also returns the epoch, which `finish` wants to find unchanged.
@@ -141,18 +144,23 @@ fn a_helper_serves_a_worker_of_0_4_0() {
     finish(shards, epoch);
 }
 
-fn a_worker_sends_no_scan_to_a_helper_of_0_4_0() {
-    let mut shards = with_an_old_shard();
-    // Shard 0 finds the test in the place of shard 1.
+/// Starts the shards, and gives shard 0 a command for which it calls the test in the place of
+/// shard 1. Also returns the epoch.
+fn intercept_call(shards: &mut [Terminals; 2], command: &str) -> (Wire, u64) {
     let host = topology::loopback(2);
     fs::write(shards[0].path("mako.txt"), format!("2 {host}")).unwrap();
     let listener = TcpListener::bind(wire::call_address(host)).unwrap();
     listener.set_nonblocking(true).unwrap();
-    let epoch = start_both(&mut shards);
+    let epoch = start_both(shards);
 
-    shards[0].send(0, "scan 1/a 0 1");
+    shards[0].send(0, command);
     let (stream, _) = wait::for_value("a call", shards[0].timeout(), || listener.accept().ok());
-    let mut old = Wire::new(stream);
+    (Wire::new(stream), epoch)
+}
+
+fn a_worker_sends_no_scan_to_a_helper_of_0_4_0() {
+    let mut shards = with_an_old_shard();
+    let (mut old, epoch) = intercept_call(&mut shards, "scan 1/a 0 1");
     let (kind, fields) = old.receive();
     // It differs in the worker, and in what follows the greeting of that version.
     let greeting = wire::greeting(epoch);
@@ -167,5 +175,55 @@ fn a_worker_sends_no_scan_to_a_helper_of_0_4_0() {
     assert_eq!(old.receive(), (LOCK_AND_VALIDATE, Vec::new()));
     old.send(DONE, &[]);
     shards[0].await_line(0, "old value");
+    finish(shards, epoch);
+}
+
+/// That version sends the same messages on a channel and on the old port.
+fn a_helper_serves_a_worker_of_0_5_0() {
+    let mut shards = with_an_old_shard();
+    let epoch = start_both(&mut shards);
+    run(&shards[1], 0, "put 1/a first 1");
+    run(&shards[1], 0, "put 1/a second 2");
+    let address = wire::call_address(topology::loopback(1));
+    let connect = || Wire::new(TcpStream::connect(address).unwrap());
+    let swapped = wire::greeting_with_tables(epoch, &["b", "a"]);
+    assert_eq!(connect().call(HELLO, &swapped).0, TABLES_DIFFER);
+
+    let mut old = connect();
+    let greeting = wire::greeting_with_tables(epoch, &["a", "b"]);
+    assert_eq!(old.call(HELLO, &greeting), (DONE, CALL_VERSION.into()));
+    for (range, page) in [
+        (wire::range("", "", 3), wire::texts(&["first", "1", "second", "2"])),
+        (wire::range("", "second", 3), wire::texts(&["first", "1"])),
+        (wire::range("second", "", 1), wire::texts(&["second", "2", ""])),
+    ] {
+        assert_eq!(old.call(SCAN, &range), (DONE, page));
+    }
+    old.send(ABORT, &[]);
+    finish(shards, epoch);
+}
+
+fn a_worker_scans_through_a_helper_of_0_5_0() {
+    let mut shards = with_an_old_shard();
+    let (mut old, epoch) = intercept_call(&mut shards, "scan 1/a 0 2");
+    let (kind, fields) = old.receive();
+    // It differs only in the worker.
+    let greeting = wire::greeting_with_tables(epoch, &["a", "b"]);
+    assert_eq!((kind, &fields[..12], &fields[16..]), (HELLO, &greeting[..12], &greeting[16..]));
+    old.send(DONE, &CALL_VERSION);
+
+    // The command scans twice. An empty key tells it to ask for another page.
+    let (first, second) = ("key 1000000", "key 1000001");
+    for (range, page) in [
+        (wire::range("key", "kez", 2), wire::texts(&[first, first, ""])),
+        (wire::range(&format!("{first}\0"), "kez", 1), wire::texts(&[second, second, ""])),
+        (wire::range("key", "", 16), wire::texts(&[first, first, second, second])),
+    ] {
+        assert_eq!(old.receive(), (SCAN, range));
+        old.send(DONE, &page);
+    }
+    assert_eq!(old.receive(), (LOCK_AND_VALIDATE, Vec::new()));
+    old.send(DONE, &[]);
+    shards[0].await_line(0, "2 of 2");
     finish(shards, epoch);
 }

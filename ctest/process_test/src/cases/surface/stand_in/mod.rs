@@ -1,7 +1,7 @@
 //! Runs the headers for Mako on `ctest/mako_stand_in`.
 //!
 //! - `failover.rs`: `dbtest` and the example bank. Start here
-//! - `peers/`: replicas that take commands, and the calls of version 0.4.0, for the other tests
+//! - `peers/`: replicas that take commands, and the calls of earlier versions, for the other tests
 //! - `purging.rs`, `tables.rs`, `calls.rs`: deleted rows, the order of tables, and other shards
 
 use std::fs;

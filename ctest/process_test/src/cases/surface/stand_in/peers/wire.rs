@@ -1,4 +1,4 @@
-//! One end of a connection between shards, as version 0.4.0 of the headers uses it. See
+//! One end of a connection between shards, as versions 0.4.0 and 0.5.0 of the headers use it. See
 //! `include/mako_raft/database/shards/messages.h`.
 
 use std::io::{Read as _, Write as _};
@@ -11,6 +11,11 @@ pub const LOCK_AND_VALIDATE: u8 = 5;
 pub const ABORT: u8 = 7;
 pub const DONE: u8 = 8;
 pub const REFUSED: u8 = 10;
+
+// Version 0.5.0 has added these.
+pub const SCAN: u8 = 11;
+pub const TABLES_DIFFER: u8 = 12;
+pub const CALL_VERSION: [u8; 4] = 1_u32.to_ne_bytes();
 
 const PROTOCOL: u32 = 0x4d4b_0101;
 /// The first table of shard 1.
@@ -30,6 +35,21 @@ pub fn greeting(epoch: u64) -> Vec<u8> {
 
 fn text(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u32).to_ne_bytes(), bytes].concat()
+}
+
+/// A list of table names, or the keys and values in the reply to a scan.
+pub fn texts(items: &[&str]) -> Vec<u8> {
+    items.iter().flat_map(|item| text(item.as_bytes())).collect()
+}
+
+/// The greeting of version 0.5.0.
+pub fn greeting_with_tables(epoch: u64, tables: &[&str]) -> Vec<u8> {
+    [greeting(epoch), CALL_VERSION.into(), texts(tables)].concat()
+}
+
+/// The fields of a scan.
+pub fn range(from: &str, before: &str, rows: u64) -> Vec<u8> {
+    [row(from), text(before.as_bytes()), rows.to_ne_bytes().into()].concat()
 }
 
 /// The fields of a read.
