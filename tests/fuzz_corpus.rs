@@ -5,8 +5,9 @@
 mod fuzz;
 
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+use harness::repository;
 
 /// Live memory that one input may need at most. `scripts/fuzz.sh` gives libFuzzer the same bound for one allocation.
 const LIVE_BYTES_MAX: usize = 64 << 20;
@@ -45,7 +46,7 @@ fn parse_input(line: &str) -> Option<(&str, Vec<u8>)> {
 fn no_input_of_the_corpus_panics_or_takes_much_memory() {
     for (target, run) in fuzz::TARGETS {
         let file = format!("fuzz/corpus/{target}.txt");
-        let corpus = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(&file))
+        let corpus = std::fs::read_to_string(repository().join(&file))
             .unwrap_or_else(|error| panic!("{file}: {error}"));
         assert!(corpus.lines().count() >= 10, "{file} has fewer than 10 inputs");
         for (line, number) in corpus.lines().zip(1..) {

@@ -2,14 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
+use harness::repository;
+
 fn read(path: impl AsRef<Path>) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
+    let path = repository().join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// The README, the contributors' guides and the pages in `docs/`.
 fn pages() -> impl Iterator<Item = PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = repository();
     let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
     let pages = docs.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
     let guides = [
@@ -43,7 +45,7 @@ fn shell_blocks_parse_and_name_existing_files() {
         assert!(read.status.success(), "{}: {said}\n{block}", page.display());
         let is_ours = |word: &&str| word.starts_with("scripts/") || word.starts_with("configs/");
         for word in block.split_whitespace().filter(is_ours) {
-            let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(word);
+            let file = repository().join(word);
             assert!(file.exists(), "{}: there is no {word}", page.display());
         }
     }
@@ -60,14 +62,14 @@ fn the_documented_simulator_commands_run() {
     let folder = tempfile::tempdir().unwrap();
     // The script would build it again if the tests use another profile or fewer packages.
     let folders = std::env::current_exe().unwrap();
-    let built = folders.ancestors().nth(2).unwrap().join("examples/simulate");
+    let built = folders.ancestors().nth(2).unwrap().join("simulate");
     for line in quick {
         let mut line = line.replace("story.txt", folder.path().join("story.txt").to_str().unwrap());
         if built.exists() {
             line = line.replace("scripts/simulate.sh", built.to_str().unwrap());
         }
         let mut shell = std::process::Command::new("bash");
-        let ran = shell.args(["-c", &line]).current_dir(env!("CARGO_MANIFEST_DIR")).output();
+        let ran = shell.args(["-c", &line]).current_dir(repository()).output();
         let ran = ran.unwrap();
         let said = String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned();
         assert!(ran.status.success() && said.contains("all invariants hold"), "{line}: {said}");

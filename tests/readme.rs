@@ -1,11 +1,9 @@
 //! Checks the manual's generated table of settings.
 
-use std::path::Path;
-
 use mako_raft::config::settings::markdown_table;
 
 fn read(page: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
+    let path = harness::repository().join(page);
     std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{page}: {error}"))
 }
 

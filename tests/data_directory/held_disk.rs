@@ -5,14 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{mpsc, Arc, Mutex};
 use std::time::Instant;
 
+use harness::cluster::{Node, Shard};
+use harness::library;
+use harness::lines::{with_lines, LINES};
+use harness::SOON;
 use mako_raft::runtime::{NoAnswer, NotRestored};
 use mako_raft::storage::disk::simulated::SimulatedFiles;
 use mako_raft::{config, helper};
-
-use crate::harness::cluster::{Node, Shard};
-use crate::harness::library;
-use crate::harness::lines::{turn_with_lines, LINES};
-use crate::harness::SOON;
 
 /// The disk is in memory.
 const SEGMENT_BYTES: u64 = 1 << 20;
@@ -34,62 +33,70 @@ fn report(node: &Node) -> String {
 
 #[test]
 fn a_write_that_holds_the_event_loop_is_shown_while_it_lasts_and_said_when_it_is_over() {
-    let _turn = turn_with_lines();
-    let files = SimulatedFiles::new();
-    let node = lead(&files);
-    let (release, released) = mpsc::channel::<()>();
-    let (holding, released) = (Arc::new(AtomicBool::new(false)), Mutex::new(released));
-    let is_held = holding.clone();
-    files.before_sync(move || {
-        let by_the_loop = std::thread::current().name() == Some("mako-raft-loop");
-        if by_the_loop && !holding.swap(true, Ordering::SeqCst) {
-            released.lock().unwrap().recv_timeout(2 * SOON).expect("the test lets it go");
+    with_lines(|| {
+        let files = SimulatedFiles::new();
+        let node = lead(&files);
+        let (release, released) = mpsc::channel::<()>();
+        let (holding, released) = (Arc::new(AtomicBool::new(false)), Mutex::new(released));
+        let is_held = holding.clone();
+        files.before_sync(move || {
+            let by_the_loop = std::thread::current().name() == Some("mako-raft-loop");
+            if by_the_loop && !holding.swap(true, Ordering::SeqCst) {
+                released.lock().unwrap().recv_timeout(2 * SOON).expect("the test lets it go");
+            }
+        });
+        // One log at a time, until the disk has shown that it is quick and the loop writes by
+        // itself.
+        let port = node.port(0);
+        let deadline = Instant::now() + SOON;
+        while !is_held.load(Ordering::SeqCst) {
+            assert!(Instant::now() < deadline, "the loop has not written by itself");
+            if port.outstanding() == 0 {
+                port.submit(b"log").unwrap();
+            }
+            std::thread::yield_now();
         }
+        let shown = report(&node);
+        assert!(
+            shown.contains("\nthe event loop does not answer; check for a blocked disk"),
+            "{shown}"
+        );
+        assert!(
+            shown.contains(
+                "\npartition 0: role unknown, term unknown, leader localhost, submitted "
+            ),
+            "{shown}"
+        );
+        assert!(
+            shown.contains("outstanding 1"),
+            "what needs no answer is shown all the same: {shown}"
+        );
+        assert_eq!(node.runtime.restore_alone(), Err(NotRestored::NoAnswer(NoAnswer::Late)));
+        release.send(()).unwrap();
+        let line = LINES.wait(log::Level::Warn, "a write took ", 1).remove(0);
+        let took_ms: u64 =
+            line.split_whitespace().find_map(|word| word.parse().ok()).expect("a figure");
+        assert!(took_ms >= 5_000 && line.contains("check the disk of raft.data_dir"), "{line}");
+        port.wait_idle();
+        let shown = report(&node);
+        assert!(shown.contains("role leader") && !shown.contains("does not answer"), "{shown}");
+        node.kill();
     });
-    // One log at a time, until the disk has shown that it is quick and the loop writes by itself.
-    let port = node.port(0);
-    let deadline = Instant::now() + SOON;
-    while !is_held.load(Ordering::SeqCst) {
-        assert!(Instant::now() < deadline, "the loop has not written by itself");
-        if port.outstanding() == 0 {
-            port.submit(b"log").unwrap();
-        }
-        std::thread::yield_now();
-    }
-    let shown = report(&node);
-    assert!(
-        shown.contains("\nthe event loop does not answer; check for a blocked disk"),
-        "{shown}"
-    );
-    assert!(
-        shown.contains("\npartition 0: role unknown, term unknown, leader localhost, submitted "),
-        "{shown}"
-    );
-    assert!(shown.contains("outstanding 1"), "what needs no answer is shown all the same: {shown}");
-    assert_eq!(node.runtime.restore_alone(), Err(NotRestored::NoAnswer(NoAnswer::Late)));
-    release.send(()).unwrap();
-    let line = LINES.wait(log::Level::Warn, "a write took ", 1).remove(0);
-    let took_ms: u64 =
-        line.split_whitespace().find_map(|word| word.parse().ok()).expect("a figure");
-    assert!(took_ms >= 5_000 && line.contains("check the disk of raft.data_dir"), "{line}");
-    port.wait_idle();
-    let shown = report(&node);
-    assert!(shown.contains("role leader") && !shown.contains("does not answer"), "{shown}");
-    node.kill();
 }
 
 #[test]
 fn a_sync_that_fails_is_shown_as_what_stopped_the_replica() {
-    let _turn = turn_with_lines();
-    let files = SimulatedFiles::new();
-    let node = lead(&files);
-    files.fail_sync(1);
-    let port = node.port(0);
-    let ticket = port.submit(b"log").unwrap();
-    port.wait_settled(ticket, Instant::now() + SOON);
-    let reason = node.runtime.failure().expect("the log was not delivered");
-    assert!(reason.contains("durable log: sync"), "{reason}");
-    let shown = report(&node);
-    assert!(shown.contains(&format!("\nstopped itself: {reason}\n")), "{shown}");
-    node.kill();
+    with_lines(|| {
+        let files = SimulatedFiles::new();
+        let node = lead(&files);
+        files.fail_sync(1);
+        let port = node.port(0);
+        let ticket = port.submit(b"log").unwrap();
+        port.wait_settled(ticket, Instant::now() + SOON);
+        let reason = node.runtime.failure().expect("the log was not delivered");
+        assert!(reason.contains("durable log: sync"), "{reason}");
+        let shown = report(&node);
+        assert!(shown.contains(&format!("\nstopped itself: {reason}\n")), "{shown}");
+        node.kill();
+    });
 }

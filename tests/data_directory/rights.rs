@@ -6,15 +6,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
+use harness::child::in_a_process;
+use harness::cluster::{Node, Shard};
+use harness::lines::LINES;
+use harness::SOON;
 use mako_raft::ids::GroupId;
 use mako_raft::runtime::Storage;
 use mako_raft::storage::disk::{group_directory, FileSystem, RealFiles};
 use rustix::process::{setrlimit, Resource, Rlimit};
-
-use crate::harness::child::in_a_process;
-use crate::harness::cluster::{Node, Shard};
-use crate::harness::lines::LINES;
-use crate::harness::SOON;
 
 const SEGMENT_BYTES: u64 = 256 << 10;
 const LOG_BYTES: usize = 32 << 10;

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use harness::lines::{assert_shows, with_lines, LINES};
 use mako_raft::ids::{GroupId, MemberId, ProcessId, RunId};
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::output::Write;
@@ -10,24 +11,23 @@ use mako_raft::storage::disk::simulated::SimulatedFiles;
 use mako_raft::storage::disk::{DiskLog, DiskOptions};
 use raft::eraftpb::{Entry, HardState};
 
-use crate::harness::lines::{assert_shows, turn_with_lines, LINES};
-
 #[test]
 fn a_log_that_is_opened_on_a_disk_with_little_room_says_so() {
     const SEGMENT_BYTES: u64 = 64 << 10;
-    let _turn = turn_with_lines();
-    let files = SimulatedFiles::new();
-    files.set_capacity(Some(5 * SEGMENT_BYTES));
-    let options = DiskOptions {
-        segment_bytes: SEGMENT_BYTES,
-        ..DiskOptions::new(7, ProcessId(0), GroupId(0))
-    };
-    let (_, log) = DiskLog::open(Path::new("/data"), options, Arc::new(files)).unwrap();
-    assert_shows(
-        &LINES.wait(log::Level::Warn, "are left for the log", 1)[0],
-        &["durable log: /data: ", "the log is not being compacted"],
-    );
-    log.close().unwrap();
+    with_lines(|| {
+        let files = SimulatedFiles::new();
+        files.set_capacity(Some(5 * SEGMENT_BYTES));
+        let options = DiskOptions {
+            segment_bytes: SEGMENT_BYTES,
+            ..DiskOptions::new(7, ProcessId(0), GroupId(0))
+        };
+        let (_, log) = DiskLog::open(Path::new("/data"), options, Arc::new(files)).unwrap();
+        assert_shows(
+            &LINES.wait(log::Level::Warn, "are left for the log", 1)[0],
+            &["durable log: /data: ", "the log is not being compacted"],
+        );
+        log.close().unwrap();
+    });
 }
 
 /// Fills 25 segments with 99 entries, and returns the warnings that have an estimate. The entries
@@ -79,8 +79,13 @@ fn fill_segments(segment_bytes: u64, first_live: u64) -> Vec<String> {
 
 #[test]
 fn how_long_a_disk_lasts_is_told_from_the_rate_of_the_shard_and_not_from_that_of_catching_up() {
-    let _turn = turn_with_lines();
-    assert_eq!(fill_segments(64 << 10, 100), Vec::<String>::new());
-    assert_eq!(fill_segments(64 << 10, 90), Vec::<String>::new(), "the catch-up has just ended");
-    assert!(!fill_segments(64 << 10, 1).is_empty());
+    with_lines(|| {
+        assert_eq!(fill_segments(64 << 10, 100), Vec::<String>::new());
+        assert_eq!(
+            fill_segments(64 << 10, 90),
+            Vec::<String>::new(),
+            "the catch-up has just ended"
+        );
+        assert!(!fill_segments(64 << 10, 1).is_empty());
+    });
 }

@@ -1,11 +1,30 @@
 //! Where replicas listen.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{mpsc, Mutex};
+use std::thread;
 
 /// A loopback address that no other test uses at the same time, here or in another process. Its
-/// ports need no probing.
+/// ports need no probing. It is never reused, because a test may leave a listener on it.
 pub fn own_address() -> String {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let (pid, number) = (std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-    format!("127.{}.{}.{}", 1 + (pid >> 8) % 250, pid % 256, 1 + number % 254)
+    static LAST: Mutex<Option<(u32, u8)>> = Mutex::new(None);
+    let mut last = LAST.lock().unwrap();
+    let (block, number) = match *last {
+        None => (std::process::id(), 1),
+        Some((_, 254)) => (reserve_id(), 1),
+        Some((block, number)) => (block, number + 1),
+    };
+    *last = Some((block, number));
+    format!("127.{}.{}.{number}", 1 + (block >> 8) % 250, block % 256)
+}
+
+/// The id of a thread that never ends. No process can have the same id while this one runs.
+fn reserve_id() -> u32 {
+    let (sender, id) = mpsc::channel();
+    thread::spawn(move || {
+        sender.send(rustix::thread::gettid()).unwrap();
+        loop {
+            thread::park();
+        }
+    });
+    id.recv().unwrap().as_raw_nonzero().get().unsigned_abs()
 }

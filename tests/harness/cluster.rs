@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{mpsc, Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mako_raft::helper::host::{CallbackRole, Callbacks, LogCall, Outcome, PartitionCallbacks};
 use mako_raft::ids::{GroupId, Levels, PartitionId, ProcessId, RunId};
@@ -16,6 +16,7 @@ use mako_raft::storage::disk::{Durability, FileSystem};
 use mako_raft::transport::PeerAddress;
 
 use super::address::own_address;
+use super::wait::{eventually, wait_until};
 use super::SOON;
 
 /// Where process 0 listens. The next has the next.
@@ -292,11 +293,7 @@ impl Node {
     /// anyone.
     pub fn wait_gained_with(&self, voters: usize) {
         self.wait_gained();
-        let deadline = Instant::now() + SOON;
-        while self.runtime.status().expect("an answer")[0].1.voters.len() < voters {
-            assert!(Instant::now() < deadline, "not {voters} processes vote");
-            std::thread::yield_now();
-        }
+        wait_until(|| self.runtime.status().expect("an answer")[0].1.voters.len() >= voters);
     }
 
     /// Registers a callback that reports its first call, and returns from it when told to.
@@ -364,12 +361,6 @@ pub fn assert_same_streams(nodes: &[Node], partitions: u32, logs: usize) {
 
 /// Which of `nodes`, none of which has led, is told of its leadership.
 pub fn wait_for_a_leader(nodes: &[Node]) -> usize {
-    let deadline = Instant::now() + SOON;
-    loop {
-        assert!(Instant::now() < deadline, "nobody leads");
-        match nodes.iter().position(|node| !node.witness.codes().is_empty()) {
-            Some(index) => return index,
-            None => std::thread::yield_now(),
-        }
-    }
+    let has_led = |node: &Node| !node.witness.codes().is_empty();
+    eventually(|| nodes.iter().position(has_led).ok_or("no node leads"))
 }

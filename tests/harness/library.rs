@@ -1,15 +1,15 @@
 //! The library as a host uses it: a configuration file, registrations, `setup`, `setup2`. A process
-//! has one library, so tests that call it take turns.
+//! has one library, so each test that calls it has a process to itself.
 
 use std::io::Read;
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use mako_raft::helper::{self, CallbackRole, HelperError};
 
 use super::address::own_address;
+use super::child::in_a_process;
 use super::SOON;
 
 /// Of the first partition's site, which is where the process listens. The next partition's site has
@@ -20,14 +20,12 @@ pub const STATUS_PORT: u16 = 31_001;
 /// A setting for [`Shard::new`].
 pub const SHOWS_STATUS: &str = "control_port: 31001";
 
-/// One test at a time, each from a clean start.
-pub fn turn() -> MutexGuard<'static, ()> {
-    static TURN: Mutex<()> = Mutex::new(());
-    let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    helper::shutdown().expect("the former test left nothing running");
-    helper::register_election(None).unwrap();
-    helper::register_outcome(None).unwrap();
-    turn
+/// Runs a test of the global functions in a process of its own, and then shuts the library down.
+pub fn with_library(body: impl Fn()) {
+    in_a_process(|_| {
+        body();
+        helper::shutdown().expect("the test left nothing running");
+    });
 }
 
 /// A shard of one process, as a file. Partition 0 has site s101, partition 1 site s201, and so on.

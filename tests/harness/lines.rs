@@ -1,5 +1,5 @@
 //! A logger that keeps every line of the present test, so that a test can wait for one. A process
-//! has one logger, so tests that look at lines take turns, or have a process each.
+//! has one logger, so tests that look at lines have a process each.
 
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
@@ -7,11 +7,12 @@ use std::time::Instant;
 
 use super::{library, SOON};
 
-/// [`library::turn`], from an empty log.
-pub fn turn_with_lines() -> MutexGuard<'static, ()> {
-    let turn = library::turn();
-    LINES.begin();
-    turn
+/// [`library::with_library`], with [`LINES`] as the logger.
+pub fn with_lines(body: impl Fn()) {
+    library::with_library(|| {
+        LINES.begin();
+        body();
+    });
 }
 
 pub fn assert_shows(shown: &str, parts: &[&str]) {
@@ -53,7 +54,7 @@ impl log::Log for Lines {
 }
 
 impl Lines {
-    /// Installs it, once, and forgets the lines of the former test.
+    /// Installs it, once, and forgets the lines so far.
     pub fn begin(&'static self) {
         static INSTALLED: Once = Once::new();
         INSTALLED.call_once(|| {

@@ -1,16 +1,7 @@
-//! What the test programs share: one way to set up a shard for each level. Take the lowest that
-//! shows the behaviour.
-//!
-//! | file | what runs |
-//! |---|---|
-//! | `replicas/` | replicas in one thread: the test moves clock, messages, disks and callbacks |
-//! | `cluster.rs` | replica processes with their threads and sockets, several in one test process |
-//! | `library.rs` | the library as a host calls it, with a configuration file |
-//! | `child.rs` | a test that needs a process to itself, on any level |
-//! | `process.rs` | the one place that starts a test program again as a child process |
+//! The fixtures that the test programs share. `tests/README.md` says which one to use.
 
-#![allow(dead_code, reason = "no test program uses all of it")]
-
+use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 pub mod address;
@@ -20,6 +11,18 @@ pub mod library;
 pub mod lines;
 pub mod process;
 pub mod replicas;
+pub mod shard;
+pub mod wait;
 
-/// By when what a test waits for must have happened, also on a busy machine.
+/// The longest wait for an event, generous enough for a busy machine.
 pub const SOON: Duration = Duration::from_secs(30);
+
+/// The root of the checkout.
+pub fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+/// Copies a file or a directory, with its modes and times, to a path that does not exist yet.
+pub fn copy(from: &Path, to: &Path) {
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}

@@ -1,5 +1,5 @@
-//! Child processes of the Rust tests, which may be the running test again. The tests of the command
-//! and the driver `process-test` use this file too.
+//! Child processes of the Rust tests, which may be the running test again. Some unit tests and the
+//! driver `process-test` include this file by path, so it must not use the rest of the harness.
 
 #![allow(dead_code, reason = "no test program uses all of it")]
 

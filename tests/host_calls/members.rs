@@ -3,16 +3,17 @@
 use std::ffi::CStr;
 use std::mem::MaybeUninit;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use harness::library::{listen_to_all, with_library, Shard, PORT, SHOWS_STATUS};
+use harness::wait::wait_for;
+use harness::SOON;
 use mako_raft::ffi::failover::cluster::mako_raft_get_leader;
 use mako_raft::ffi::failover::host_format::{mako_raft_host_format, mako_raft_set_host_format};
 use mako_raft::shard::{Address, MemberChange};
 use mako_raft::{config, helper, Host, Log};
 
-use crate::harness::library::{listen_to_all, turn, Shard, PORT, SHOWS_STATUS};
-use crate::harness::SOON;
-use crate::status_pages::get;
+use super::status_pages::get;
 
 struct Idle;
 
@@ -31,14 +32,6 @@ impl Host for Idle {
 
     fn load(&self, _: u32, _: &mut dyn std::io::Read) -> std::io::Result<()> {
         unreachable!()
-    }
-}
-
-fn wait_until(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + SOON;
-    while !holds() {
-        assert!(Instant::now() < deadline, "{what}");
-        std::thread::sleep(Duration::from_millis(5));
     }
 }
 
@@ -66,68 +59,72 @@ fn note(shard: &Shard) -> String {
 
 #[test]
 fn the_level_rises_only_once_the_host_has_declared_a_format() {
-    let _turn = turn();
-    let shard = Shard::new(1, SHOWS_STATUS);
-    let _calls = shard.lead();
-    std::thread::sleep(Duration::from_millis(300));
-    assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(0)));
-    assert_eq!(status(&shard).host_format, None);
-    mako_raft_set_host_format(3);
-    wait_until("the format is 3", || mako_raft_host_format() == 3);
-    assert_eq!((level(&shard), note(&shard)), (Some(10), String::new()));
-    helper::shutdown().unwrap();
-    assert_eq!(mako_raft_host_format(), 0);
+    with_library(|| {
+        let shard = Shard::new(1, SHOWS_STATUS);
+        let _calls = shard.lead();
+        std::thread::sleep(Duration::from_millis(300));
+        assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(0)));
+        assert_eq!(status(&shard).host_format, None);
+        mako_raft_set_host_format(3);
+        wait_for("the format is 3", || mako_raft_host_format() == 3);
+        assert_eq!((level(&shard), note(&shard)), (Some(10), String::new()));
+        helper::shutdown().unwrap();
+        assert_eq!(mako_raft_host_format(), 0);
+    });
 }
 
 #[test]
 fn level_max_holds_a_format_back_and_the_status_says_so() {
-    let _turn = turn();
-    let shard = Shard::new(1, &format!("{SHOWS_STATUS}, level_max: 9"));
-    let _calls = shard.lead();
-    mako_raft_set_host_format(1);
-    wait_until("the status names the setting", || note(&shard).contains("raft.level_max"));
-    std::thread::sleep(Duration::from_millis(300));
-    assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(0)));
-    assert!(status(&shard).problems.is_empty());
+    with_library(|| {
+        let shard = Shard::new(1, &format!("{SHOWS_STATUS}, level_max: 9"));
+        let _calls = shard.lead();
+        mako_raft_set_host_format(1);
+        wait_for("the status names the setting", || note(&shard).contains("raft.level_max"));
+        std::thread::sleep(Duration::from_millis(300));
+        assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(0)));
+        assert!(status(&shard).problems.is_empty());
+    });
 }
 
 #[test]
 fn the_leader_and_the_format_follow_the_member_table() {
-    let _turn = turn();
-    let state = tempfile::tempdir().unwrap();
-    let shard = Shard::new(1, &format!("{SHOWS_STATUS}, state_dir: {:?}", state.path()));
-    shard.replace("21001\"]", "21001\", \"s102:21002\"]");
-    shard.replace("process:\n", "process:\n  s102: p1\n");
-    shard.replace("host:\n", &format!("host:\n  p1: {}\n", shard.host));
-    shard.set_up();
-    mako_raft_set_host_format(1);
-    assert_eq!(leader(), None);
-    let _calls = listen_to_all(1);
-    helper::setup2(0, 0).unwrap();
-    wait_until("p1 is named", || note(&shard).contains("p1 has not reported"));
-    assert_eq!(leader(), None, "one voter of two is no majority");
+    with_library(|| {
+        let state = tempfile::tempdir().unwrap();
+        let shard = Shard::new(1, &format!("{SHOWS_STATUS}, state_dir: {:?}", state.path()));
+        shard.replace("21001\"]", "21001\", \"s102:21002\"]");
+        shard.replace("process:\n", "process:\n  s102: p1\n");
+        shard.replace("host:\n", &format!("host:\n  p1: {}\n", shard.host));
+        shard.set_up();
+        mako_raft_set_host_format(1);
+        assert_eq!(leader(), None);
+        let _calls = listen_to_all(1);
+        helper::setup2(0, 0).unwrap();
+        wait_for("p1 is named", || note(&shard).contains("p1 has not reported"));
+        assert_eq!(leader(), None, "one voter of two is no majority");
 
-    let start = |configuration| mako_raft::Shard::start(configuration, Arc::new(Idle)).unwrap();
-    let mut configuration = config::from_files(&[shard.file.to_str().unwrap()], "p1").unwrap();
-    configuration.settings.control_port = None;
-    let p1 = start(configuration);
-    let at = |name: &str, port| Some((name.to_owned(), shard.host.clone(), port));
-    wait_until("it leads", || leader() == at("localhost", PORT));
-    wait_until("p1 is named", || note(&shard).contains("p1 reads only format 0"));
-    assert_eq!(mako_raft_host_format(), 0);
+        let start = |configuration| mako_raft::Shard::start(configuration, Arc::new(Idle)).unwrap();
+        let mut configuration = config::from_files(&[shard.file.to_str().unwrap()], "p1").unwrap();
+        configuration.settings.control_port = None;
+        let p1 = start(configuration);
+        let at = |name: &str, port| Some((name.to_owned(), shard.host.clone(), port));
+        wait_for("it leads", || leader() == at("localhost", PORT));
+        wait_for("p1 is named", || note(&shard).contains("p1 reads only format 0"));
+        assert_eq!(mako_raft_host_format(), 0);
 
-    // No file of this process lists p2.
-    let address = Address { host: shard.host.clone(), port: PORT + 2 };
-    let change = MemberChange::Add("p2".into(), address);
-    let p2 = std::thread::scope(|scope| {
-        scope.spawn(|| wait_until("p2 votes", || p1.change_members(change.clone(), SOON).is_ok()));
-        wait_until("p2 is listed", || p1.members().named("p2").is_some());
-        start(config::Builder::new("p2").members(&p1.members()).build().unwrap())
+        // No file of this process lists p2.
+        let address = Address { host: shard.host.clone(), port: PORT + 2 };
+        let change = MemberChange::Add("p2".into(), address);
+        let p2 = std::thread::scope(|scope| {
+            scope
+                .spawn(|| wait_for("p2 votes", || p1.change_members(change.clone(), SOON).is_ok()));
+            wait_for("p2 is listed", || p1.members().named("p2").is_some());
+            start(config::Builder::new("p2").members(&p1.members()).build().unwrap())
+        });
+        wait_for("p2 is elected", || p1.transfer_leadership("p2", SOON).is_ok());
+        wait_for("p2 is known", || leader() == at("p2", PORT + 2));
+        assert!(level(&shard) < Some(10));
+        helper::shutdown().unwrap();
+        assert_eq!(leader(), None);
+        drop((p1, p2));
     });
-    wait_until("p2 is elected", || p1.transfer_leadership("p2", SOON).is_ok());
-    wait_until("p2 is known", || leader() == at("p2", PORT + 2));
-    assert!(level(&shard) < Some(10));
-    helper::shutdown().unwrap();
-    assert_eq!(leader(), None);
-    drop((p1, p2));
 }

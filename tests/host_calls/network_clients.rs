@@ -3,12 +3,11 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 
+use harness::address::own_address;
+use harness::library::{start_and_lead, with_library, Shard};
+use harness::SOON;
 use mako_raft::helper::network_client::{open, take_requests, wire, RequestKind};
 use mako_raft::helper::{self, HelperError};
-
-use crate::harness::address::own_address;
-use crate::harness::library::{start_and_lead, turn, Shard};
-use crate::harness::SOON;
 
 const FIRST_PORT: u16 = 10_010;
 /// Ids of Mako's tree of August 2025, in the order of its service.
@@ -91,29 +90,30 @@ impl Client {
 
 #[test]
 fn requests_of_each_kind_wait_for_the_host_at_the_partition_of_their_port() {
-    let _turn = turn();
-    let host = serve(2);
-    let mut client = Client::of_partition(&host, 1);
-    let long: Vec<i32> = (-50_000..50_000).collect();
-    for (kind, id) in RequestKind::ALL.into_iter().zip(IDS) {
-        let is_wide = matches!(kind, RequestKind::Rmw | RequestKind::Read);
-        let arguments = if is_wide { wide_list(&[7, 1 << 40, -1]) } else { list(&[7, -1]) };
-        // Transaction ids of one byte, and of many.
-        assert_eq!(client.call(1, id, &arguments), 0, "{kind:?}");
-        assert_eq!(client.call(1 << 30, id, &number(0)), 0, "{kind:?}");
-        let values = if is_wide { vec![7, 1 << 40, -1] } else { vec![7, -1] };
-        assert_eq!(take_requests(kind, 1), Ok(vec![values, vec![]]), "{kind:?}");
-        assert_eq!(take_requests(kind, 1), Ok(vec![]), "{kind:?}: taken once");
-        assert_eq!(take_requests(kind, 0), Ok(vec![]), "{kind:?}: of the other port");
-    }
-    // Many on their way at once, longer than a turn reads; the answers come in order.
-    let all: Vec<u8> =
-        (0..20).flat_map(|transaction| request(transaction, NEW_ORDER, &list(&long))).collect();
-    client.0.write_all(&all).unwrap();
-    assert!((0..20).all(|transaction| client.answer_to(transaction) == 0));
-    let taken = take_requests(RequestKind::NewOrder, 1).unwrap();
-    assert!(taken.len() == 20 && taken.iter().all(|values| values.len() == long.len()));
-    assert_eq!((taken[19][0], taken[19][99_999]), (-50_000, 49_999));
+    with_library(|| {
+        let host = serve(2);
+        let mut client = Client::of_partition(&host, 1);
+        let long: Vec<i32> = (-50_000..50_000).collect();
+        for (kind, id) in RequestKind::ALL.into_iter().zip(IDS) {
+            let is_wide = matches!(kind, RequestKind::Rmw | RequestKind::Read);
+            let arguments = if is_wide { wide_list(&[7, 1 << 40, -1]) } else { list(&[7, -1]) };
+            // Transaction ids of one byte, and of many.
+            assert_eq!(client.call(1, id, &arguments), 0, "{kind:?}");
+            assert_eq!(client.call(1 << 30, id, &number(0)), 0, "{kind:?}");
+            let values = if is_wide { vec![7, 1 << 40, -1] } else { vec![7, -1] };
+            assert_eq!(take_requests(kind, 1), Ok(vec![values, vec![]]), "{kind:?}");
+            assert_eq!(take_requests(kind, 1), Ok(vec![]), "{kind:?}: taken once");
+            assert_eq!(take_requests(kind, 0), Ok(vec![]), "{kind:?}: of the other port");
+        }
+        // Many on their way at once, longer than a turn reads; the answers come in order.
+        let all: Vec<u8> =
+            (0..20).flat_map(|transaction| request(transaction, NEW_ORDER, &list(&long))).collect();
+        client.0.write_all(&all).unwrap();
+        assert!((0..20).all(|transaction| client.answer_to(transaction) == 0));
+        let taken = take_requests(RequestKind::NewOrder, 1).unwrap();
+        assert!(taken.len() == 20 && taken.iter().all(|values| values.len() == long.len()));
+        assert_eq!((taken[19][0], taken[19][99_999]), (-50_000, 49_999));
+    });
 }
 
 #[test]
@@ -126,134 +126,142 @@ fn clients_of_october_and_november_2025_are_served() {
         ("9b33e360", "669a1fd7 4f41d4b6 6496b84d 10430b25 2777e272 404124e9 6102d27d"),
         ("b362dc08", "5803e914 55a152ee 2515fa94 5b03a8b7 6eaeb656 3586b330 6765e44d"),
     ];
-    let _turn = turn();
-    let mut client = Client::of_partition(&serve(1), 0);
-    for (commit, ids) in trees {
-        for (kind, id) in RequestKind::ALL.into_iter().zip(ids.split(' ')) {
-            let id = i32::from_str_radix(id, 16).unwrap();
-            assert_eq!(client.call(1, id, &number(0)), 0, "{kind:?} of {commit}");
-            assert_eq!(take_requests(kind, 0), Ok(vec![vec![]]), "{kind:?} of {commit}");
+    with_library(|| {
+        let mut client = Client::of_partition(&serve(1), 0);
+        for (commit, ids) in trees {
+            for (kind, id) in RequestKind::ALL.into_iter().zip(ids.split(' ')) {
+                let id = i32::from_str_radix(id, 16).unwrap();
+                assert_eq!(client.call(1, id, &number(0)), 0, "{kind:?} of {commit}");
+                assert_eq!(take_requests(kind, 0), Ok(vec![vec![]]), "{kind:?} of {commit}");
+            }
         }
-    }
+    });
 }
 
 #[test]
 fn a_refused_request_has_an_error_code_and_the_connection_goes_on() {
-    let _turn = turn();
-    let host = serve(1);
-    let mut client = Client::of_partition(&host, 0);
-    assert_eq!(client.call(1, i32::MIN, &[]), 0, "a heartbeat");
-    assert_eq!(client.call(2, 0x1234, &list(&[1])), 2, "ENOENT");
-    for arguments in
-        [&[][..], &[5, 0, 0], &[0x7f], &list(&[1, 2])[..8], &[&list(&[1])[..], &[0]].concat()]
-    {
-        assert_eq!(client.call(3, NEW_ORDER, arguments), 22, "EINVAL: {arguments:?}");
-    }
-    wire::name_procedure(RequestKind::Payment, 0x1234);
-    assert_eq!(client.call(4, 0x1234, &list(&[1])), 0, "a tree with other ids");
-    assert_eq!(take_requests(RequestKind::Payment, 0), Ok(vec![vec![1]]));
-    assert_eq!(take_requests(RequestKind::NewOrder, 0), Ok(vec![]));
+    with_library(|| {
+        let host = serve(1);
+        let mut client = Client::of_partition(&host, 0);
+        assert_eq!(client.call(1, i32::MIN, &[]), 0, "a heartbeat");
+        assert_eq!(client.call(2, 0x1234, &list(&[1])), 2, "ENOENT");
+        for arguments in
+            [&[][..], &[5, 0, 0], &[0x7f], &list(&[1, 2])[..8], &[&list(&[1])[..], &[0]].concat()]
+        {
+            assert_eq!(client.call(3, NEW_ORDER, arguments), 22, "EINVAL: {arguments:?}");
+        }
+        wire::name_procedure(RequestKind::Payment, 0x1234);
+        assert_eq!(client.call(4, 0x1234, &list(&[1])), 0, "a tree with other ids");
+        assert_eq!(take_requests(RequestKind::Payment, 0), Ok(vec![vec![1]]));
+        assert_eq!(take_requests(RequestKind::NewOrder, 0), Ok(vec![]));
+    });
 }
 
 #[test]
 fn garbage_half_requests_and_clients_that_read_nothing_harm_nobody_else() {
-    let _turn = turn();
-    let host = serve(1);
-    let mut good = Client::of_partition(&host, 0);
-    for garbage in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0; 4], &[3, 0, 0, 0, 1, 2, 3], &[0xff; 9]] {
-        let mut client = Client::of_partition(&host, 0);
-        client.0.write_all(garbage).unwrap();
-        assert!(client.is_disconnected(), "{garbage:?}");
-        assert_eq!(good.call(1, NEW_ORDER, &list(&[1])), 0);
-    }
-    let whole = request(9, NEW_ORDER, &list(&[1, 2, 3]));
-    let mut slow = Client::of_partition(&host, 0);
-    slow.0.write_all(&whole[..11]).unwrap();
-    let mut gone = Client::of_partition(&host, 0);
-    gone.0.write_all(&whole[..11]).unwrap();
-    gone.0.shutdown(Shutdown::Write).unwrap();
-    assert!(gone.is_disconnected());
-    // It reads no answers. In the end the server does not read it any more, however often it could.
-    let mut deaf = Client::of_partition(&host, 0);
-    deaf.0.set_nonblocking(true).unwrap();
-    let heartbeat = request(1, i32::MIN, &[]);
-    let heartbeats = heartbeat.repeat(10_000);
-    let (mut sent_bytes, mut blocked) = (0, 0);
-    while blocked < 20 {
-        match deaf.0.write(&heartbeats[sent_bytes % heartbeat.len()..]) {
-            Ok(count) => (sent_bytes, blocked) = (sent_bytes + count, 0),
-            Err(error) => {
-                assert_eq!(error.kind(), ErrorKind::WouldBlock);
-                blocked += 1;
-            }
+    with_library(|| {
+        let host = serve(1);
+        let mut good = Client::of_partition(&host, 0);
+        for garbage in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0; 4], &[3, 0, 0, 0, 1, 2, 3], &[0xff; 9]]
+        {
+            let mut client = Client::of_partition(&host, 0);
+            client.0.write_all(garbage).unwrap();
+            assert!(client.is_disconnected(), "{garbage:?}");
+            assert_eq!(good.call(1, NEW_ORDER, &list(&[1])), 0);
         }
-        assert!(sent_bytes < 256 << 20, "it would take heartbeats for ever");
-        assert_eq!(good.call(2, NEW_ORDER, &list(&[2])), 0);
-    }
-    slow.0.write_all(&whole[11..]).unwrap();
-    assert_eq!(slow.answer_to(9), 0, "slow, and served");
-    let taken = take_requests(RequestKind::NewOrder, 0).unwrap();
-    assert_eq!(taken.iter().filter(|values| **values == [1]).count(), 4);
-    assert_eq!(taken.last(), Some(&vec![1, 2, 3]));
+        let whole = request(9, NEW_ORDER, &list(&[1, 2, 3]));
+        let mut slow = Client::of_partition(&host, 0);
+        slow.0.write_all(&whole[..11]).unwrap();
+        let mut gone = Client::of_partition(&host, 0);
+        gone.0.write_all(&whole[..11]).unwrap();
+        gone.0.shutdown(Shutdown::Write).unwrap();
+        assert!(gone.is_disconnected());
+        // It reads no answers. In the end the server does not read it any more, however often it
+        // could.
+        let mut deaf = Client::of_partition(&host, 0);
+        deaf.0.set_nonblocking(true).unwrap();
+        let heartbeat = request(1, i32::MIN, &[]);
+        let heartbeats = heartbeat.repeat(10_000);
+        let (mut sent_bytes, mut blocked) = (0, 0);
+        while blocked < 20 {
+            match deaf.0.write(&heartbeats[sent_bytes % heartbeat.len()..]) {
+                Ok(count) => (sent_bytes, blocked) = (sent_bytes + count, 0),
+                Err(error) => {
+                    assert_eq!(error.kind(), ErrorKind::WouldBlock);
+                    blocked += 1;
+                }
+            }
+            assert!(sent_bytes < 256 << 20, "it would take heartbeats for ever");
+            assert_eq!(good.call(2, NEW_ORDER, &list(&[2])), 0);
+        }
+        slow.0.write_all(&whole[11..]).unwrap();
+        assert_eq!(slow.answer_to(9), 0, "slow, and served");
+        let taken = take_requests(RequestKind::NewOrder, 0).unwrap();
+        assert_eq!(taken.iter().filter(|values| **values == [1]).count(), 4);
+        assert_eq!(taken.last(), Some(&vec![1, 2, 3]));
+    });
 }
 
 #[test]
 fn silent_clients_keep_nobody_out() {
-    let _turn = turn();
-    let host = serve(1);
-    let mut busy = Client::of_partition(&host, 0);
-    let mut silent: Vec<Client> = Vec::new();
-    for transaction in 0..200 {
-        silent.push(Client::of_partition(&host, 0));
-        assert_eq!(busy.call(transaction, NEW_ORDER, &list(&[])), 0);
-    }
-    assert!(silent[0].is_disconnected(), "the one that was silent for longest");
-    assert_eq!(silent[199].call(1, NEW_ORDER, &list(&[])), 0);
+    with_library(|| {
+        let host = serve(1);
+        let mut busy = Client::of_partition(&host, 0);
+        let mut silent: Vec<Client> = Vec::new();
+        for transaction in 0..200 {
+            silent.push(Client::of_partition(&host, 0));
+            assert_eq!(busy.call(transaction, NEW_ORDER, &list(&[])), 0);
+        }
+        assert!(silent[0].is_disconnected(), "the one that was silent for longest");
+        assert_eq!(silent[199].call(1, NEW_ORDER, &list(&[])), 0);
+    });
 }
 
 #[test]
 fn a_port_in_use_is_named_and_a_shutdown_releases_all_of_them() {
-    let _turn = turn();
-    let host = own_address();
-    let other = TcpListener::bind((host.as_str(), FIRST_PORT + 1)).unwrap();
-    let taken = open(3, &host);
-    let place = format!("{host}:10011");
-    assert!(matches!(&taken, Err(HelperError::Io(text)) if text.contains(&place)), "{taken:?}");
-    let is_free = |port| TcpStream::connect((host.as_str(), port)).is_err();
-    assert!(is_free(FIRST_PORT) && is_free(FIRST_PORT + 2), "nothing stays open");
-    drop(other);
+    with_library(|| {
+        let host = own_address();
+        let other = TcpListener::bind((host.as_str(), FIRST_PORT + 1)).unwrap();
+        let taken = open(3, &host);
+        let place = format!("{host}:10011");
+        assert!(matches!(&taken, Err(HelperError::Io(text)) if text.contains(&place)), "{taken:?}");
+        let is_free = |port| TcpStream::connect((host.as_str(), port)).is_err();
+        assert!(is_free(FIRST_PORT) && is_free(FIRST_PORT + 2), "nothing stays open");
+        drop(other);
 
-    assert_eq!(open(3, &host), Ok(()));
-    take_requests(RequestKind::Delivery, 2).unwrap();
-    assert!(matches!(open(3, &host), Err(HelperError::Order(_))), "it runs already");
-    let mut client = Client::of_partition(&host, 2);
-    assert_eq!(client.call(1, IDS[4], &list(&[5])), 0);
-    // Beside a replica, whose shutdown ends both.
-    let shard = Shard::new(1, "");
-    shard.set_up();
-    start_and_lead();
-    assert_eq!(helper::shutdown(), Ok(()));
-    assert!(client.is_disconnected());
-    assert!((FIRST_PORT..FIRST_PORT + 3).all(is_free));
-    assert_eq!(take_requests(RequestKind::Delivery, 2), Ok(vec![vec![5]]), "what was accepted");
-    assert_eq!(open(1, &host), Ok(()), "a new life");
-    assert_eq!(Client::of_partition(&host, 0).call(1, i32::MIN, &[]), 0);
+        assert_eq!(open(3, &host), Ok(()));
+        take_requests(RequestKind::Delivery, 2).unwrap();
+        assert!(matches!(open(3, &host), Err(HelperError::Order(_))), "it runs already");
+        let mut client = Client::of_partition(&host, 2);
+        assert_eq!(client.call(1, IDS[4], &list(&[5])), 0);
+        // Beside a replica, whose shutdown ends both.
+        let shard = Shard::new(1, "");
+        shard.set_up();
+        start_and_lead();
+        assert_eq!(helper::shutdown(), Ok(()));
+        assert!(client.is_disconnected());
+        assert!((FIRST_PORT..FIRST_PORT + 3).all(is_free));
+        assert_eq!(take_requests(RequestKind::Delivery, 2), Ok(vec![vec![5]]), "what was accepted");
+        assert_eq!(open(1, &host), Ok(()), "a new life");
+        assert_eq!(Client::of_partition(&host, 0).call(1, i32::MIN, &[]), 0);
+    });
 }
 
 #[test]
 fn wrong_arguments_are_refused_with_what_would_be_right() {
-    let _turn = turn();
-    for (ports, host, words) in [
-        (0, "127.0.0.1", "nthreads is 0; expected 1 to 512"),
-        (100_000, "127.0.0.1", "nthreads is 100000"),
-        (1, "no-such-host.invalid", "\"no-such-host.invalid\" has no address"),
-        (1, "192.0.2.1", "cannot listen on 192.0.2.1:10010"),
-    ] {
-        let error = open(ports, host).unwrap_err().to_string();
-        assert!(error.contains(words), "{error}");
-    }
-    for partition in [-1, 512] {
-        let error = take_requests(RequestKind::Read, partition).unwrap_err().to_string();
-        assert!(error.contains(&format!("partition {partition} has no port")), "{error}");
-    }
+    with_library(|| {
+        for (ports, host, words) in [
+            (0, "127.0.0.1", "nthreads is 0; expected 1 to 512"),
+            (100_000, "127.0.0.1", "nthreads is 100000"),
+            (1, "no-such-host.invalid", "\"no-such-host.invalid\" has no address"),
+            (1, "192.0.2.1", "cannot listen on 192.0.2.1:10010"),
+        ] {
+            let error = open(ports, host).unwrap_err().to_string();
+            assert!(error.contains(words), "{error}");
+        }
+        for partition in [-1, 512] {
+            let error = take_requests(RequestKind::Read, partition).unwrap_err().to_string();
+            assert!(error.contains(&format!("partition {partition} has no port")), "{error}");
+        }
+    });
 }

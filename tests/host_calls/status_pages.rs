@@ -3,11 +3,10 @@
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
+use harness::address::own_address;
+use harness::library::{start_and_lead, with_library, Shard, SHOWS_STATUS, STATUS_PORT};
 use mako_raft::helper;
 use serde_json::Value;
-
-use crate::harness::address::own_address;
-use crate::harness::library::{start_and_lead, turn, Shard, SHOWS_STATUS, STATUS_PORT};
 
 /// What comes back for these bytes on a connection of their own.
 fn answer(shard: &Shard, request: &str) -> String {
@@ -29,124 +28,134 @@ pub fn get(shard: &Shard, path: &str) -> (u16, String) {
 
 #[test]
 fn a_shard_that_serves_is_healthy_and_each_page_says_so() {
-    let _turn = turn();
-    let shard = Shard::new(2, SHOWS_STATUS);
-    let calls = shard.lead();
-    helper::submit(b"log", 1).unwrap();
-    calls.recv().unwrap();
-    assert_eq!(helper::wait_for_submit(1), Ok(()));
+    with_library(|| {
+        let shard = Shard::new(2, SHOWS_STATUS);
+        let calls = shard.lead();
+        helper::submit(b"log", 1).unwrap();
+        calls.recv().unwrap();
+        assert_eq!(helper::wait_for_submit(1), Ok(()));
 
-    assert_eq!(get(&shard, "/live"), (200, "ok\n".into()));
-    assert_eq!(get(&shard, "/health?verbose"), (200, "ok\n".into()));
+        assert_eq!(get(&shard, "/live"), (200, "ok\n".into()));
+        assert_eq!(get(&shard, "/health?verbose"), (200, "ok\n".into()));
 
-    let (status, json) = get(&shard, "/status");
-    let json: Value = serde_json::from_str(&json).unwrap();
-    assert_eq!(
-        (status, &json["process"], &json["reason"]),
-        (200, &"localhost".into(), &Value::Null)
-    );
-    assert_eq!(
-        (&json["replica"]["role"], &json["replica"]["leader"]),
-        (&"leader".into(), &"localhost".into())
-    );
-    assert_eq!(
-        (&json["partitions"][1]["submitted"], &json["partitions"][1]["delivered_slot"]),
-        (&1.into(), &1.into())
-    );
+        let (status, json) = get(&shard, "/status");
+        let json: Value = serde_json::from_str(&json).unwrap();
+        assert_eq!(
+            (status, &json["process"], &json["reason"]),
+            (200, &"localhost".into(), &Value::Null)
+        );
+        assert_eq!(
+            (&json["replica"]["role"], &json["replica"]["leader"]),
+            (&"leader".into(), &"localhost".into())
+        );
+        assert_eq!(
+            (&json["partitions"][1]["submitted"], &json["partitions"][1]["delivered_slot"]),
+            (&1.into(), &1.into())
+        );
 
-    let (status, page) = get(&shard, "/");
-    assert!(status == 200 && page.contains("The shard accepts logs. localhost leads."), "{page}");
-    assert_eq!(json["health"], "healthy", "{json}");
-    let assessment = &json["assessment"];
-    assert_eq!((&assessment["failure_tolerance"], &assessment["quorum"]), (&0.into(), &1.into()));
-    assert_eq!(assessment["voters"][0]["counts"], true, "a speculative database is usable");
-    assert!(page.contains("Failure tolerance: 0 replicas."), "{page}");
-    let shard_id = json["shard"].as_str().unwrap();
-    assert!(shard_id.len() == 16 && u64::from_str_radix(shard_id, 16).is_ok(), "{shard_id}");
-    assert_eq!(json["database_state"], "speculative");
-    assert!(page.contains("<dd>speculative: "), "{page}");
-    let (_, text) = get(&shard, "/text");
-    assert!(text.contains("\nsnapshot: state speculative, index none, "), "{text}");
-    let (_, metrics) = get(&shard, "/metrics");
-    for line in [
-        "# TYPE mako_raft_has_leader gauge\nmako_raft_has_leader 1\n",
-        "# TYPE mako_raft_leader_changes_total counter\nmako_raft_leader_changes_total 0\n",
-        "\nmako_raft_submitted_logs_total{partition=\"1\"} 1\n",
-    ] {
-        assert!(metrics.contains(line), "no {line:?} in\n{metrics}");
-    }
-    assert!(metrics.contains("\nmako_raft_delivery_duration_seconds_count 1\n"), "{metrics}");
-    // Each line is a comment, or a name with labels and a number.
-    let samples = metrics.lines().filter(|line| !line.starts_with("# "));
-    for sample in samples {
-        let (name, value) = sample.rsplit_once(' ').unwrap();
-        assert!(name.starts_with("mako_raft_") && value.parse::<f64>().is_ok(), "{sample}");
-    }
-    assert_eq!(helper::shutdown(), Ok(()));
+        let (status, page) = get(&shard, "/");
+        assert!(
+            status == 200 && page.contains("The shard accepts logs. localhost leads."),
+            "{page}"
+        );
+        assert_eq!(json["health"], "healthy", "{json}");
+        let assessment = &json["assessment"];
+        assert_eq!(
+            (&assessment["failure_tolerance"], &assessment["quorum"]),
+            (&0.into(), &1.into())
+        );
+        assert_eq!(assessment["voters"][0]["counts"], true, "a speculative database is usable");
+        assert!(page.contains("Failure tolerance: 0 replicas."), "{page}");
+        let shard_id = json["shard"].as_str().unwrap();
+        assert!(shard_id.len() == 16 && u64::from_str_radix(shard_id, 16).is_ok(), "{shard_id}");
+        assert_eq!(json["database_state"], "speculative");
+        assert!(page.contains("<dd>speculative: "), "{page}");
+        let (_, text) = get(&shard, "/text");
+        assert!(text.contains("\nsnapshot: state speculative, index none, "), "{text}");
+        let (_, metrics) = get(&shard, "/metrics");
+        for line in [
+            "# TYPE mako_raft_has_leader gauge\nmako_raft_has_leader 1\n",
+            "# TYPE mako_raft_leader_changes_total counter\nmako_raft_leader_changes_total 0\n",
+            "\nmako_raft_submitted_logs_total{partition=\"1\"} 1\n",
+        ] {
+            assert!(metrics.contains(line), "no {line:?} in\n{metrics}");
+        }
+        assert!(metrics.contains("\nmako_raft_delivery_duration_seconds_count 1\n"), "{metrics}");
+        // Each line is a comment, or a name with labels and a number.
+        let samples = metrics.lines().filter(|line| !line.starts_with("# "));
+        for sample in samples {
+            let (name, value) = sample.rsplit_once(' ').unwrap();
+            assert!(name.starts_with("mako_raft_") && value.parse::<f64>().is_ok(), "{sample}");
+        }
+        assert_eq!(helper::shutdown(), Ok(()));
+    });
 }
 
 #[test]
 fn a_replica_that_stopped_itself_is_neither_live_nor_healthy_and_says_why() {
-    let _turn = turn();
-    let shard = Shard::new(2, SHOWS_STATUS);
-    shard.lead_and_fail();
-    for path in ["/live", "/health"] {
-        let (status, reason) = get(&shard, path);
-        assert!(
-            status == 503 && reason.starts_with("stopped itself: "),
-            "{path}: {status} {reason}"
-        );
-    }
-    let (_, json) = get(&shard, "/status");
-    let json: Value = serde_json::from_str(&json).unwrap();
-    assert_eq!((&json["live"], &json["shard_accepts_logs"]), (&false.into(), &false.into()));
-    assert_eq!(json["health"], "unavailable");
-    assert_eq!(helper::shutdown(), Ok(()));
+    with_library(|| {
+        let shard = Shard::new(2, SHOWS_STATUS);
+        shard.lead_and_fail();
+        for path in ["/live", "/health"] {
+            let (status, reason) = get(&shard, path);
+            assert!(
+                status == 503 && reason.starts_with("stopped itself: "),
+                "{path}: {status} {reason}"
+            );
+        }
+        let (_, json) = get(&shard, "/status");
+        let json: Value = serde_json::from_str(&json).unwrap();
+        assert_eq!((&json["live"], &json["shard_accepts_logs"]), (&false.into(), &false.into()));
+        assert_eq!(json["health"], "unavailable");
+        assert_eq!(helper::shutdown(), Ok(()));
+    });
 }
 
 #[test]
 fn the_endpoint_listens_where_its_own_setting_says_or_nowhere() {
-    let _turn = turn();
-    let host = own_address();
-    let elsewhere = format!("{host}:31009");
-    for (setting, answers) in [("off", false), (elsewhere.as_str(), true)] {
-        let raft = format!("{SHOWS_STATUS}, status_listen: \"{setting}\"");
-        let shard = Shard::at(host.clone(), 1, &raft);
-        shard.set_up();
-        start_and_lead();
-        assert!(TcpStream::connect((shard.host.as_str(), STATUS_PORT)).is_err(), "{setting}");
-        assert_eq!(TcpStream::connect(&elsewhere).is_ok(), answers, "{setting}");
-        assert_eq!(helper::shutdown(), Ok(()));
-    }
+    with_library(|| {
+        let host = own_address();
+        let elsewhere = format!("{host}:31009");
+        for (setting, answers) in [("off", false), (elsewhere.as_str(), true)] {
+            let raft = format!("{SHOWS_STATUS}, status_listen: \"{setting}\"");
+            let shard = Shard::at(host.clone(), 1, &raft);
+            shard.set_up();
+            start_and_lead();
+            assert!(TcpStream::connect((shard.host.as_str(), STATUS_PORT)).is_err(), "{setting}");
+            assert_eq!(TcpStream::connect(&elsewhere).is_ok(), answers, "{setting}");
+            assert_eq!(helper::shutdown(), Ok(()));
+        }
+    });
 }
 
 #[test]
 fn who_speaks_no_http_gets_the_text() {
-    let _turn = turn();
-    let shard = Shard::new(1, SHOWS_STATUS);
-    shard.set_up();
-    start_and_lead();
-    assert!(answer(&shard, "").starts_with("process localhost\n"), "silence");
-    assert!(answer(&shard, "status\n").starts_with("process localhost\n"), "another word");
-    let mut client = TcpStream::connect((shard.host.as_str(), STATUS_PORT)).unwrap();
-    client.shutdown(Shutdown::Write).unwrap();
-    let mut text = String::new();
-    client.read_to_string(&mut text).unwrap();
-    assert!(text.starts_with("process localhost\n"), "nothing at all: {text}");
+    with_library(|| {
+        let shard = Shard::new(1, SHOWS_STATUS);
+        shard.set_up();
+        start_and_lead();
+        assert!(answer(&shard, "").starts_with("process localhost\n"), "silence");
+        assert!(answer(&shard, "status\n").starts_with("process localhost\n"), "another word");
+        let mut client = TcpStream::connect((shard.host.as_str(), STATUS_PORT)).unwrap();
+        client.shutdown(Shutdown::Write).unwrap();
+        let mut text = String::new();
+        client.read_to_string(&mut text).unwrap();
+        assert!(text.starts_with("process localhost\n"), "nothing at all: {text}");
 
-    let (status, pages) = get(&shard, "/metrix");
-    assert!(status == 404 && pages.contains("/metrics"), "{pages}");
-    assert!(answer(&shard, "POST / HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 405 "));
-    let head = answer(&shard, "HEAD /live HTTP/1.1\r\n\r\n");
-    assert!(head.starts_with("HTTP/1.1 200 OK\r\n") && head.ends_with("\r\n\r\n"), "{head}");
-    assert_eq!(helper::shutdown(), Ok(()));
+        let (status, pages) = get(&shard, "/metrix");
+        assert!(status == 404 && pages.contains("/metrics"), "{pages}");
+        assert!(answer(&shard, "POST / HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 405 "));
+        let head = answer(&shard, "HEAD /live HTTP/1.1\r\n\r\n");
+        assert!(head.starts_with("HTTP/1.1 200 OK\r\n") && head.ends_with("\r\n\r\n"), "{head}");
+        assert_eq!(helper::shutdown(), Ok(()));
+    });
 }
 
 #[test]
 #[allow(deprecated)]
 fn the_released_function_for_the_path_of_the_control_socket_still_works() {
     let path_with = |setting: Option<&str>| {
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/shard.yml").to_owned();
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/shard.yml").to_owned();
         let environment =
             |name: &str| setting.filter(|_| name == "MAKO_RAFT_CONTROL_SOCKET").map(Into::into);
         let configuration = mako_raft::config::load_shard(&[file], &environment).unwrap();

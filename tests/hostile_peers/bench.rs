@@ -1,12 +1,11 @@
 //! One replica among peers that are what the test says. Process 1 is the liar.
 
+use harness::replicas::{config, Host, BEGINNING, P0};
 use mako_raft::ids::{Levels, MemberId, ProcessId, RunId, Time};
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::ReplicaConfig;
 use raft::eraftpb::{Entry, Message, MessageType};
-
-use crate::harness::replicas::{config, Host, BEGINNING, P0};
 
 pub const ME: ProcessId = ProcessId(0);
 pub const LIAR: ProcessId = ProcessId(1);

@@ -1,5 +1,5 @@
 //! Messages of Raft with values that no replica of ours sends. Each is refused where messages are
-//! judged (`src/replica/node/validation.rs`), because raft-rs, or our own arithmetic, would panic on it.
+//! judged (`crates/replica/src/replica/node/validation.rs`), because raft-rs, or our own arithmetic, would panic on it.
 //! The fuzz target `room` looks for more of them.
 
 use mako_raft::replica::message::{PeerMessage, Standing};

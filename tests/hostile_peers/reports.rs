@@ -1,6 +1,7 @@
 //! What peers say of themselves: what they have, what they wish, and why they leave. Not all that
 //! looks like a lie is one.
 
+use harness::replicas::P0;
 use mako_raft::ids::{Levels, LogIndex, ProcessId, RunId, Term};
 use mako_raft::replica::control::Preference;
 use mako_raft::replica::message::{PeerMessage, Report, Standing};
@@ -8,7 +9,6 @@ use mako_raft::replica::payload::Origin;
 use raft::eraftpb::{Message, MessageType};
 
 use super::bench::{id, lineage, member, run_of, Bench, FORMATION, LIAR, ME, OTHER};
-use crate::harness::replicas::P0;
 
 /// Only the leader of a later term has delivered more, and may say so before its first heartbeat
 /// arrives. So this need be no lie, and if it is one, it does nothing.

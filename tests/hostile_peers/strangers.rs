@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use harness::cluster::Shard;
+use harness::SOON;
 use mako_raft::ids::{ProcessId, Time};
 use mako_raft::replica::wire::Frame;
 use mako_raft::replica::Timing;
@@ -9,9 +11,6 @@ use mako_raft::runtime::RuntimeConfig;
 use mako_raft::transport::{
     SendOutcome, Transport, TransportConfig, TransportEvent, TransportLimits,
 };
-
-use crate::harness::cluster::Shard;
-use crate::harness::SOON;
 
 /// What a process with this configuration shows to the others, and nothing behind it.
 fn transport(config: RuntimeConfig, poll: &mio::Poll) -> Transport {

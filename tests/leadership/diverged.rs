@@ -1,10 +1,9 @@
 //! A replica whose host has executed a log that was dropped, and has no snapshot callbacks.
 
+use harness::replicas::{Cluster, P0};
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::Gate;
 use mako_raft::types::snapshot::{DatabaseState, RefusalKind};
-
-use crate::harness::replicas::{Cluster, P0};
 
 fn diverge(cluster: &mut Cluster, process: u16) {
     let replica = &mut cluster.host(process).replica;

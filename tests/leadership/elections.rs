@@ -1,5 +1,7 @@
 //! Who is elected, when, and what becomes of logs that were accepted before.
 
+use harness::cluster::{assert_same_streams, end_all, numbered, wait_for_a_leader, Node, Shard};
+use harness::replicas::{Cluster, Host, P0, P1};
 use mako_raft::helper::host::CallbackRole;
 use mako_raft::ids::{ProcessId, Time};
 use mako_raft::replica::message::PeerMessage;
@@ -7,11 +9,6 @@ use mako_raft::replica::output::{Gate, Leadership};
 use mako_raft::replica::{wire, Timing};
 use mako_raft::runtime::{Refusal, Waited};
 use raft::eraftpb::MessageType;
-
-use crate::harness::cluster::{
-    assert_same_streams, end_all, numbered, wait_for_a_leader, Node, Shard,
-};
-use crate::harness::replicas::{Cluster, Host, P0, P1};
 
 const FIRST: Leadership = Leadership::Gained { first: true };
 

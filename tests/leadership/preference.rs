@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use harness::replicas::{Cluster, P0};
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::{Gate, Leadership};
-
-use crate::harness::replicas::{Cluster, P0};
 
 const FIRST: Leadership = Leadership::Gained { first: true };
 const AGAIN: Leadership = Leadership::Gained { first: false };

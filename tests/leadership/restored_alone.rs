@@ -4,15 +4,15 @@
 use std::sync::{mpsc, Arc};
 use std::time::{Duration, Instant};
 
+use harness::child::in_a_process;
+use harness::cluster::{Node, Shard};
+use harness::lines::LINES;
+use harness::replicas::Cluster;
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::runtime::{NoAnswer, NotRestored, NotSought, Runtime};
-
-use crate::harness::child::in_a_process;
-use crate::harness::cluster::{Node, Shard};
-use crate::harness::lines::LINES;
-use crate::harness::replicas::Cluster;
-use crate::harness::SOON;
 
 /// A process whose leader and only companion is gone without a goodbye.
 fn survivor() -> Node {
@@ -40,12 +40,10 @@ fn survivor_that(act: impl FnOnce(&Runtime) + Send + 'static) -> Arc<Node> {
 
 /// Once the survivor has noticed that it is one, and its replicas have nothing else to do.
 fn restore_alone(survivor: &Node) {
-    let deadline = Instant::now() + SOON;
-    while let Err(why) = survivor.runtime.restore_alone() {
-        assert!(Instant::now() < deadline, "{why:?}");
-        assert!(matches!(why, NotRestored::Refused(_)), "{why:?}");
-        std::thread::yield_now();
-    }
+    eventually(|| {
+        let restored = survivor.runtime.restore_alone();
+        restored.inspect_err(|why| assert!(matches!(why, NotRestored::Refused(_)), "{why:?}"))
+    });
 }
 
 /// The generation, and whether this run let it go on alone.

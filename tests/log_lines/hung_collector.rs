@@ -8,15 +8,14 @@ use std::process::{ChildStdout, Stdio};
 use std::ptr::null_mut;
 use std::time::Duration;
 
+use harness::address::own_address;
+use harness::library::{Shard, SHOWS_STATUS, STATUS_PORT};
+use harness::process::{this_test, Process};
 use mako_raft::ffi::logging::mako_raft_log;
 use mako_raft::ffi::mako_raft_status::MAKO_RAFT_OK;
 use mako_raft::ffi::registration::mako_raft_register_for_leader;
 use mako_raft::ffi::setup::{mako_raft_setup, mako_raft_setup2};
 use mako_raft::ffi::submission::{mako_raft_submit, mako_raft_wait_for_submit};
-
-use crate::harness::address::own_address;
-use crate::harness::library::{Shard, SHOWS_STATUS, STATUS_PORT};
-use crate::harness::process::{this_test, Process};
 
 /// Set in the replica, to the address that it listens on.
 const ROLE: &str = "HUNG_STDERR_REPLICA";

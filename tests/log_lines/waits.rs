@@ -3,31 +3,31 @@
 use std::net::TcpStream;
 use std::sync::{mpsc, Mutex};
 
+use harness::library::{start_and_lead, Shard, SHOWS_STATUS, STATUS_PORT};
+use harness::lines::{assert_shows, with_lines, LINES};
+use harness::SOON;
 use mako_raft::helper::{self, CallbackRole, HelperError};
-
-use crate::harness::library::{start_and_lead, Shard, SHOWS_STATUS, STATUS_PORT};
-use crate::harness::lines::{assert_shows, turn_with_lines, LINES};
-use crate::harness::SOON;
 
 #[test]
 fn a_partition_without_a_callback_waits_and_says_so() {
-    let _turn = turn_with_lines();
-    let shard = Shard::new(2, "");
-    shard.set_up();
-    start_and_lead();
-    helper::submit(b"log", 1).unwrap();
-    let lines = LINES.wait(log::Level::Warn, "no callback is registered", 1);
-    assert!(lines[0].contains("partition 1") && lines[0].contains("slot 1"), "{}", lines[0]);
-    assert_eq!(helper::outstanding(1), Some(1), "it waits");
-    helper::register_log(CallbackRole::Follower, 1, Box::new(|_| 0)).unwrap();
-    assert_eq!(helper::wait_for_submit(1), Ok(()));
-    assert_eq!(helper::counters(1).unwrap().delivered_own, 1);
-    LINES.wait(
-        log::Level::Info,
-        "partition 1: a callback is registered; delivery resumes at slot 1",
-        1,
-    );
-    assert_eq!(helper::shutdown(), Ok(()));
+    with_lines(|| {
+        let shard = Shard::new(2, "");
+        shard.set_up();
+        start_and_lead();
+        helper::submit(b"log", 1).unwrap();
+        let lines = LINES.wait(log::Level::Warn, "no callback is registered", 1);
+        assert!(lines[0].contains("partition 1") && lines[0].contains("slot 1"), "{}", lines[0]);
+        assert_eq!(helper::outstanding(1), Some(1), "it waits");
+        helper::register_log(CallbackRole::Follower, 1, Box::new(|_| 0)).unwrap();
+        assert_eq!(helper::wait_for_submit(1), Ok(()));
+        assert_eq!(helper::counters(1).unwrap().delivered_own, 1);
+        LINES.wait(
+            log::Level::Info,
+            "partition 1: a callback is registered; delivery resumes at slot 1",
+            1,
+        );
+        assert_eq!(helper::shutdown(), Ok(()));
+    });
 }
 
 /// Registers a leader callback of partition 0 that reports its first call and stays in it until it
@@ -49,149 +49,153 @@ fn block_first_callback() -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
 
 #[test]
 fn a_callback_that_does_not_return_holds_its_leader_at_the_bound_and_each_wait_is_logged() {
-    let _turn = turn_with_lines();
-    let raft = format!(
-        "{SHOWS_STATUS}, log_memory_bytes: 1 MiB, fragment_bytes: 64 KiB, queue_bytes: 64 KiB"
-    );
-    let shard = Shard::new(2, &raft);
-    shard.set_up();
-    let (_enters, release) = block_first_callback();
-    helper::register_log(CallbackRole::Leader, 1, Box::new(|_| 0)).unwrap();
-    start_and_lead();
-    std::thread::scope(|scope| {
-        // More than the queue and the log in memory take together.
-        let submitter =
-            scope.spawn(|| (0..40).for_each(|_| assert!(helper::submit(&[7; 60_000], 0).is_ok())));
-        let waits = LINES.wait(log::Level::Warn, "partition 0: 1 submitter(s) wait", 1);
-        assert!(waits[0].contains("waits for its callbacks"), "{}", waits[0]);
-        LINES.wait(
-            log::Level::Warn,
-            "the callbacks are 1048576 bytes behind the log (raft.log_memory_bytes)",
-            1,
+    with_lines(|| {
+        let raft = format!(
+            "{SHOWS_STATUS}, log_memory_bytes: 1 MiB, fragment_bytes: 64 KiB, queue_bytes: 64 KiB"
         );
-        LINES.wait(
-            log::Level::Warn,
-            "partition 0: the callback of slot 1 has been running for 1",
-            1,
-        );
-        let shown = shard.status();
-        for part in [
-            "waits for its callbacks",
-            "frames lost 0, handshakes refused 0",
-            "submitters waiting 1, callback in slot 1",
-            "submitters waiting 0, callback idle",
-        ] {
-            assert!(shown.contains(part), "no {part:?} in {shown}");
-        }
-        release.send(()).unwrap();
-        submitter.join().unwrap();
+        let shard = Shard::new(2, &raft);
+        shard.set_up();
+        let (_enters, release) = block_first_callback();
+        helper::register_log(CallbackRole::Leader, 1, Box::new(|_| 0)).unwrap();
+        start_and_lead();
+        std::thread::scope(|scope| {
+            // More than the queue and the log in memory take together.
+            let submitter = scope
+                .spawn(|| (0..40).for_each(|_| assert!(helper::submit(&[7; 60_000], 0).is_ok())));
+            let waits = LINES.wait(log::Level::Warn, "partition 0: 1 submitter(s) wait", 1);
+            assert!(waits[0].contains("waits for its callbacks"), "{}", waits[0]);
+            LINES.wait(
+                log::Level::Warn,
+                "the callbacks are 1048576 bytes behind the log (raft.log_memory_bytes)",
+                1,
+            );
+            LINES.wait(
+                log::Level::Warn,
+                "partition 0: the callback of slot 1 has been running for 1",
+                1,
+            );
+            let shown = shard.status();
+            for part in [
+                "waits for its callbacks",
+                "frames lost 0, handshakes refused 0",
+                "submitters waiting 1, callback in slot 1",
+                "submitters waiting 0, callback idle",
+            ] {
+                assert!(shown.contains(part), "no {part:?} in {shown}");
+            }
+            release.send(()).unwrap();
+            submitter.join().unwrap();
+        });
+        helper::wait_for_submit(0).unwrap();
+        LINES.wait(log::Level::Info, "no longer waiting for its callbacks, after", 1);
+        LINES.wait(log::Level::Info, "partition 0: a callback has returned after 1", 1);
+        LINES.wait(log::Level::Info, "partition 0: submitters resumed after", 1);
+        assert!(shard.status().contains("waits for nothing"));
+        assert_eq!(helper::shutdown(), Ok(()));
     });
-    helper::wait_for_submit(0).unwrap();
-    LINES.wait(log::Level::Info, "no longer waiting for its callbacks, after", 1);
-    LINES.wait(log::Level::Info, "partition 0: a callback has returned after 1", 1);
-    LINES.wait(log::Level::Info, "partition 0: submitters resumed after", 1);
-    assert!(shard.status().contains("waits for nothing"));
-    assert_eq!(helper::shutdown(), Ok(()));
 }
 
 #[test]
 fn a_drain_and_a_shutdown_that_wait_say_and_show_for_what() {
-    let _turn = turn_with_lines();
-    // The drain lasts until the test has looked at it.
-    let shard = Shard::new(2, &format!("{SHOWS_STATUS}, drain_ms: 3000"));
-    shard.set_up();
-    let (enters, release) = block_first_callback();
-    start_and_lead();
-    helper::submit(b"log", 0).unwrap();
-    enters.recv_timeout(SOON).expect("the callback");
-    assert_shows(&shard.status(), &["role leader", "leaving false", "outstanding 1"]);
-    std::thread::scope(|scope| {
-        let ending = scope.spawn(helper::shutdown);
-        LINES.wait(log::Level::Info, "drain: waiting for 1 accepted logs, at most 3s", 1);
-        // The line is written before the event loop learns of the drain.
-        let mut statuses = std::iter::repeat_with(|| shard.status());
-        let shown = statuses.find(|it| !it.contains("leaving false")).unwrap();
-        assert_shows(&shown, &["leaving true", "outstanding 1", "callback in slot 1"]);
-        LINES.wait(log::Level::Warn, "drain: 1 accepted logs are not delivered after 2.5s", 1);
-        let lines = LINES.wait(log::Level::Warn, "shutdown: waiting at most", 1);
-        assert!(lines[0].contains("the callback of partition 0, slot 1"), "{}", lines[0]);
-        assert_shows(
-            &shard.status(),
-            &[
-                "\nshutting down\n",
-                "partition 0: role stopped",
-                "outstanding 1",
-                "callback in slot 1",
-            ],
+    with_lines(|| {
+        // The drain lasts until the test has looked at it.
+        let shard = Shard::new(2, &format!("{SHOWS_STATUS}, drain_ms: 3000"));
+        shard.set_up();
+        let (enters, release) = block_first_callback();
+        start_and_lead();
+        helper::submit(b"log", 0).unwrap();
+        enters.recv_timeout(SOON).expect("the callback");
+        assert_shows(&shard.status(), &["role leader", "leaving false", "outstanding 1"]);
+        std::thread::scope(|scope| {
+            let ending = scope.spawn(helper::shutdown);
+            LINES.wait(log::Level::Info, "drain: waiting for 1 accepted logs, at most 3s", 1);
+            // The line is written before the event loop learns of the drain.
+            let mut statuses = std::iter::repeat_with(|| shard.status());
+            let shown = statuses.find(|it| !it.contains("leaving false")).unwrap();
+            assert_shows(&shown, &["leaving true", "outstanding 1", "callback in slot 1"]);
+            LINES.wait(log::Level::Warn, "drain: 1 accepted logs are not delivered after 2.5s", 1);
+            let lines = LINES.wait(log::Level::Warn, "shutdown: waiting at most", 1);
+            assert!(lines[0].contains("the callback of partition 0, slot 1"), "{}", lines[0]);
+            assert_shows(
+                &shard.status(),
+                &[
+                    "\nshutting down\n",
+                    "partition 0: role stopped",
+                    "outstanding 1",
+                    "callback in slot 1",
+                ],
+            );
+            // Whoever asks now is told that it ends, and whoever looks sees its numbers.
+            let calls = [
+                helper::set_preferred_leader(0),
+                helper::upgrade_to_leader(),
+                helper::restore_alone(),
+                helper::microbench(),
+            ];
+            assert_eq!(calls, [const { Err(HelperError::ShutDown) }; 4]);
+            helper::worker_info_stats(1);
+            LINES.wait(
+                log::Level::Info,
+                "partition 0: role stopped, term 0, leader unknown, submitted 1",
+                1,
+            );
+            release.send(()).unwrap();
+            assert_eq!(ending.join().unwrap(), Ok(()));
+        });
+        LINES.wait(log::Level::Info, "shut down", 1);
+        assert!(
+            TcpStream::connect((shard.host.as_str(), STATUS_PORT)).is_err(),
+            "the endpoint is closed"
         );
-        // Whoever asks now is told that it ends, and whoever looks sees its numbers.
-        let calls = [
-            helper::set_preferred_leader(0),
-            helper::upgrade_to_leader(),
-            helper::restore_alone(),
-            helper::microbench(),
-        ];
-        assert_eq!(calls, [const { Err(HelperError::ShutDown) }; 4]);
-        helper::worker_info_stats(1);
-        LINES.wait(
-            log::Level::Info,
-            "partition 0: role stopped, term 0, leader unknown, submitted 1",
-            1,
-        );
-        release.send(()).unwrap();
-        assert_eq!(ending.join().unwrap(), Ok(()));
     });
-    LINES.wait(log::Level::Info, "shut down", 1);
-    assert!(
-        TcpStream::connect((shard.host.as_str(), STATUS_PORT)).is_err(),
-        "the endpoint is closed"
-    );
 }
 
 #[test]
 fn an_election_callback_is_answered_while_setup2_still_opens_the_status_endpoint() {
-    let _turn = turn_with_lines();
-    let shard = Shard::new(2, SHOWS_STATUS);
-    shard.set_up();
-    let (answer, answered) = mpsc::channel();
-    let ask = move |_| {
-        helper::worker_info_stats(1);
-        answer
-            .send([helper::set_preferred_leader(1), helper::upgrade_to_leader()])
-            .expect("the test listens");
-    };
-    helper::register_election(Some(Box::new(ask))).unwrap();
-    let release = LINES.hold("status: http://");
-    std::thread::scope(|scope| {
-        let starting = scope.spawn(|| helper::setup2(0, 0));
-        assert_eq!(answered.recv_timeout(SOON), Ok([Ok(()), Ok(())]));
-        assert_eq!(LINES.now(log::Level::Info, "partition 0: role leader").len(), 1);
-        assert!(!starting.is_finished());
-        drop(release);
-        assert_eq!(starting.join().unwrap(), Ok(()));
+    with_lines(|| {
+        let shard = Shard::new(2, SHOWS_STATUS);
+        shard.set_up();
+        let (answer, answered) = mpsc::channel();
+        let ask = move |_| {
+            helper::worker_info_stats(1);
+            answer
+                .send([helper::set_preferred_leader(1), helper::upgrade_to_leader()])
+                .expect("the test listens");
+        };
+        helper::register_election(Some(Box::new(ask))).unwrap();
+        let release = LINES.hold("status: http://");
+        std::thread::scope(|scope| {
+            let starting = scope.spawn(|| helper::setup2(0, 0));
+            assert_eq!(answered.recv_timeout(SOON), Ok([Ok(()), Ok(())]));
+            assert_eq!(LINES.now(log::Level::Info, "partition 0: role leader").len(), 1);
+            assert!(!starting.is_finished());
+            drop(release);
+            assert_eq!(starting.join().unwrap(), Ok(()));
+        });
+        assert_eq!(helper::shutdown(), Ok(()));
     });
-    assert_eq!(helper::shutdown(), Ok(()));
 }
 
 #[test]
 fn a_replica_that_stopped_itself_says_and_shows_why() {
-    let _turn = turn_with_lines();
-    let shard = Shard::new(2, SHOWS_STATUS);
-    shard.set_up();
-    helper::register_log(CallbackRole::Leader, 0, Box::new(|_| panic!("as the test wants it")))
-        .unwrap();
-    start_and_lead();
-    helper::submit(b"log", 0).unwrap();
-    let line = LINES
-        .wait(
-            log::Level::Error,
-            "this replica stops and acknowledges nothing until it is restarted",
-            1,
-        )
-        .remove(0);
-    let reason = line.split_once("until it is restarted: ").expect("a reason").1.to_owned();
-    assert_shows(&reason, &["partition 0", "slot 1", "as the test wants it"]);
-    assert_shows(&shard.status(), &[&format!("\nstopped itself: {reason}\n")]);
-    assert_eq!(helper::shutdown(), Ok(()));
-    assert_eq!(helper::counters(0).map(|counters| counters.lost), Ok(1));
+    with_lines(|| {
+        let shard = Shard::new(2, SHOWS_STATUS);
+        shard.set_up();
+        helper::register_log(CallbackRole::Leader, 0, Box::new(|_| panic!("as the test wants it")))
+            .unwrap();
+        start_and_lead();
+        helper::submit(b"log", 0).unwrap();
+        let line = LINES
+            .wait(
+                log::Level::Error,
+                "this replica stops and acknowledges nothing until it is restarted",
+                1,
+            )
+            .remove(0);
+        let reason = line.split_once("until it is restarted: ").expect("a reason").1.to_owned();
+        assert_shows(&reason, &["partition 0", "slot 1", "as the test wants it"]);
+        assert_shows(&shard.status(), &[&format!("\nstopped itself: {reason}\n")]);
+        assert_eq!(helper::shutdown(), Ok(()));
+        assert_eq!(helper::counters(0).map(|counters| counters.lost), Ok(1));
+    });
 }

@@ -18,20 +18,26 @@ use mako_raft::shard::report::{
 use mako_raft::shard::{self, Report, RunningEpoch, ShardMember};
 use mako_raft::{Cluster, Execution, ExecutionStart, Host, HostError, Log, Shard};
 
-use crate::address::own_address;
-use crate::support::{lock_library, ShardFile, TIMEOUT};
+use super::address::own_address;
+use super::support::{fields, lock_library, words, ShardFile, TIMEOUT};
 
 /// A log is one byte, which is its timestamp. The host reports its starts and undos.
-struct Executor {
+pub struct Executor {
+    on_join: fn(&Cluster),
     cluster: OnceLock<Cluster>,
     calls: mpsc::Sender<String>,
 }
 
 impl Executor {
-    fn new() -> (Arc<Self>, impl Fn() -> String) {
+    pub fn new() -> (Arc<Self>, impl Fn() -> String) {
+        Self::joining_with(|_| {})
+    }
+
+    /// Lets the host of a later release prepare the cluster before its first start.
+    pub fn joining_with(on_join: fn(&Cluster)) -> (Arc<Self>, impl Fn() -> String) {
         let (calls, reported) = mpsc::channel();
         let next_call = move || reported.recv_timeout(TIMEOUT).unwrap();
-        (Arc::new(Self { cluster: OnceLock::new(), calls }), next_call)
+        (Arc::new(Self { on_join, cluster: OnceLock::new(), calls }), next_call)
     }
 
     fn report(&self, call: String) {
@@ -46,6 +52,7 @@ impl Host for Executor {
     }
 
     fn join_cluster(&self, cluster: Cluster) -> Result<(), HostError> {
+        (self.on_join)(&cluster);
         self.cluster.set(cluster).map_err(|_| "it has joined twice".into())
     }
 
@@ -113,7 +120,7 @@ impl FailoverHost for Executor {
 }
 
 /// The configurations of two shards with one process each.
-fn cluster_of_two(directory: &Path, host: &str) -> [Configuration; 2] {
+pub fn cluster_of_two(directory: &Path, host: &str) -> [Configuration; 2] {
     let file = directory.join("cluster.yml");
     std::fs::write(&file, "cluster: {name: pair, shards: [7001.yml, 7002.yml]}").unwrap();
     let builders = [7001, 7002].map(|port| {
@@ -219,13 +226,6 @@ fn the_levels_keep_their_values() {
 /// Scripts match these words, and hosts match the variants.
 #[test]
 fn the_status_words_keep_their_spelling() {
-    macro_rules! words {
-        ($($type:ident { $($variant:ident: $word:literal),+ })*) => {$($(
-            assert_eq!([$type::$variant.as_str(), &$type::$variant.to_string()], [$word; 2]);
-            let read: Word<$type> = serde_json::from_value($word.into()).unwrap();
-            assert_eq!(read.known(), Some($type::$variant));
-        )+)*};
-    }
     words! {
         ClusterState {
             Loading: "loading", Running: "running", Changing: "changing", Halted: "halted"
@@ -237,11 +237,6 @@ fn the_status_words_keep_their_spelling() {
 /// Hosts read these structures, which later releases may extend.
 #[test]
 fn the_structures_keep_their_fields() {
-    macro_rules! fields {
-        ($($type:ty { $($($field:ident),+: $field_type:ty;)* })*) => {$(
-            let _ = |value: &$type| { $($(let _: &$field_type = &value.$field;)+)* };
-        )*};
-    }
     fields! {
         ExecutionStart { epoch: u64; }
         RunningEpoch { number: u64; leaders: Vec<ShardMember>; }

@@ -13,8 +13,8 @@ use mako_raft::replica::formation::{Formation, Kinship, Member, ANCESTORS_MAX};
 use mako_raft::replica::output::{LaneItem, Outputs, Wish};
 use mako_raft::replica::payload::LogBytes;
 
-use crate::address::own_address;
-use crate::support::{ask, lock_library, ShardFile, STATUS_PORT, TIMEOUT};
+use super::address::own_address;
+use super::support::{ask, lock_library, ShardFile, STATUS_PORT, TIMEOUT};
 
 #[test]
 fn logs_are_submitted_and_delivered() {

@@ -30,8 +30,8 @@ use mako_raft::shard::{
 };
 use mako_raft::{Applied, Error, Execution, Host, Log, Pending, Shard};
 
-use crate::address::own_address;
-use crate::support::{lock_library, ShardFile, TIMEOUT};
+use super::address::own_address;
+use super::support::{fields, lock_library, ShardFile, TIMEOUT};
 
 /// The sum of the bytes of all logs. It implements only the methods that a host must have.
 #[derive(Default)]
@@ -266,11 +266,6 @@ fn the_other_enums_keep_the_variants_that_they_had() {
 /// Hosts read these structures, which later releases may extend.
 #[test]
 fn the_structures_keep_their_fields() {
-    macro_rules! fields {
-        ($($type:ty { $($($field:ident),+: $field_type:ty;)* })*) => {$(
-            let _ = |value: &$type| { $($(let _: &$field_type = &value.$field;)+)* };
-        )*};
-    }
     fields! {
         Arguments {
             files: Vec<String>; process: String; control: bool; data_dir: Option<PathBuf>;

@@ -16,8 +16,8 @@ use mako_raft::helper::{
 };
 use mako_raft::ids::{Level, Levels, PartitionId, Slot};
 
-use crate::address::own_address;
-use crate::support::{ask, lock_library, ShardFile, STATUS_PORT, TIMEOUT};
+use super::address::own_address;
+use super::support::{ask, lock_library, ShardFile, STATUS_PORT, TIMEOUT};
 
 /// The database of one partition: the sum of the bytes of its logs.
 #[derive(Default)]

@@ -29,8 +29,8 @@ use mako_raft::shard::{self, Address, MemberTable, Report, Role, Status};
 use mako_raft::{Applied, Error, Execution, Host, HostError, Log, Pending, Shard, State};
 use mako_raft::{Cancellation, Digest, ExecutionStart, SaveMode, Worker, WorkerGate};
 
-use crate::address::own_address;
-use crate::support::{lock_library, ShardFile, TIMEOUT};
+use super::address::own_address;
+use super::support::{fields, lock_library, words, ShardFile, TIMEOUT};
 
 /// A log is one byte, which is its timestamp. The host reports the calls that it gets.
 struct Executor {
@@ -363,13 +363,6 @@ fn the_levels_keep_their_values() {
 /// Scripts match these words, and hosts match the variants.
 #[test]
 fn the_status_words_keep_their_spelling() {
-    macro_rules! words {
-        ($($type:ident { $($variant:ident: $word:literal),+ })*) => {$($(
-            assert_eq!([$type::$variant.as_str(), &$type::$variant.to_string()], [$word; 2]);
-            let read: Word<$type> = serde_json::from_value($word.into()).unwrap();
-            assert_eq!(read.known(), Some($type::$variant));
-        )+)*};
-    }
     words! {
         Activity { Saving: "saving", Fetching: "fetching", Sending: "sending", Loading: "loading" }
         BootstrapMode { Auto: "auto", Manual: "manual" }
@@ -456,11 +449,6 @@ fn the_exhaustive_enums_keep_their_variants() {
 /// Hosts read these structures, which later releases may extend.
 #[test]
 fn the_structures_keep_their_fields() {
-    macro_rules! fields {
-        ($($type:ty { $($($field:ident),+: $field_type:ty;)* })*) => {$(
-            let _ = |value: &$type| { $($(let _: &$field_type = &value.$field;)+)* };
-        )*};
-    }
     fields! {
         Digest { value: u64; version: u32; }
         ExecutionStart { after: u64; is_takeover: bool; }

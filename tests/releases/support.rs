@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::address::own_address;
+use super::address::own_address;
 
 /// The longest wait for an event, generous enough for a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -77,3 +77,21 @@ pub fn unpack(from: &Path, to: &Path) {
         }
     }
 }
+
+/// Checks how variants are spelled in the status. The caller imports `Word`.
+macro_rules! words {
+    ($($type:ident { $($variant:ident: $word:literal),+ })*) => {$($(
+        assert_eq!([$type::$variant.as_str(), &$type::$variant.to_string()], [$word; 2]);
+        let read: Word<$type> = serde_json::from_value($word.into()).unwrap();
+        assert_eq!(read.known(), Some($type::$variant));
+    )+)*};
+}
+pub(super) use words;
+
+/// Compiles only if the structures have these fields.
+macro_rules! fields {
+    ($($type:ty { $($($field:ident),+: $field_type:ty;)* })*) => {$(
+        let _ = |value: &$type| { $($(let _: &$field_type = &value.$field;)+)* };
+    )*};
+}
+pub(super) use fields;

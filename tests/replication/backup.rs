@@ -1,8 +1,7 @@
 //! What a backup reads from a replica.
 
+use harness::replicas::{Cluster, P0};
 use mako_raft::ids::{LogIndex, ProcessId};
-
-use crate::harness::replicas::{Cluster, P0};
 
 /// The event loop answers a backup between receiving messages and the pass that stores their
 /// entries, so Raft's commit index may be beyond the stored log at that moment.

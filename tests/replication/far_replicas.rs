@@ -6,9 +6,8 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use harness::cluster::{assert_same_streams, end_all, numbered, Node, Shard};
 use mako_raft::runtime::Waited;
-
-use crate::harness::cluster::{assert_same_streams, end_all, numbered, Node, Shard};
 
 const HELD_BYTES: usize = 64 << 10;
 

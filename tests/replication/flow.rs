@@ -1,12 +1,11 @@
 //! Credit from a full follower, and the window for entries that a peer fetches.
 
+use harness::replicas::{Cluster, P0};
 use mako_raft::ids::{LogIndex, ProcessId};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::Limits;
 use mako_raft::types::link::LinkStatus;
 use mako_raft::types::snapshot::SnapshotMessage;
-
-use crate::harness::replicas::{Cluster, P0};
 
 const LOG: [u8; 4_000] = [7; 4_000];
 

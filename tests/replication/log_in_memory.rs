@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use harness::replicas::{Cluster, Disk, P0};
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::Limits;
-
-use crate::harness::replicas::{Cluster, Disk, P0};
 
 #[test]
 fn with_a_log_at_its_bound_room_is_made_as_fast_as_the_others_deliver() {

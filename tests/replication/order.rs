@@ -1,9 +1,8 @@
 //! Which logs arrive where, in which order, and when.
 
+use harness::replicas::{Cluster, P0, P1};
 use mako_raft::ids::{ProcessId, Time};
 use mako_raft::replica::Timing;
-
-use crate::harness::replicas::{Cluster, P0, P1};
 
 #[test]
 fn a_learner_receives_everything_and_a_long_log_arrives_whole() {

@@ -2,12 +2,11 @@
 
 use std::collections::VecDeque;
 
+use harness::replicas::{Cluster, Host, P0};
 use mako_raft::ids::{GroupId, ProcessId};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::{wire, Limits};
 use mako_raft::types::link::LinkStatus;
-
-use crate::harness::replicas::{Cluster, Host, P0};
 
 /// The line from the leader to a follower: so slow that what is sent waits in a queue with a bound,
 /// as in the transport.

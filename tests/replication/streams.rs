@@ -2,13 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use harness::cluster::{assert_same_streams, end_all, numbered, wait_for_a_leader, Shard};
+use harness::SOON;
 use mako_raft::helper::host::CallbackRole;
 use mako_raft::ids::PartitionId;
 use mako_raft::replica::Timing;
 use mako_raft::runtime::{Refusal, Waited};
-
-use crate::harness::cluster::{assert_same_streams, end_all, numbered, wait_for_a_leader, Shard};
-use crate::harness::SOON;
 
 #[test]
 fn a_shard_of_one_process_leads_at_once_and_delivers_its_own_logs() {

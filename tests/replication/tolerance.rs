@@ -1,8 +1,7 @@
 //! How many more failures a leader reports that the shard survives.
 
+use harness::replicas::Cluster;
 use mako_raft::ids::ProcessId;
-
-use crate::harness::replicas::Cluster;
 
 fn log_survives(cluster: &mut Cluster) -> usize {
     cluster.host(0).replica.status().survives.unwrap().log

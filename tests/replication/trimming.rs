@@ -1,10 +1,9 @@
 //! Which entries leave memory long before `raft.log_memory_bytes` is reached.
 
+use harness::replicas::{Cluster, Disk, P0};
 use mako_raft::ids::{Levels, ProcessId};
 use mako_raft::replica::Limits;
 use mako_raft::types::snapshot::{HostKind, HostProfile, OnStepDown};
-
-use crate::harness::replicas::{Cluster, Disk, P0};
 
 const LIMIT: usize = 1 << 20;
 const TAIL: usize = 16 << 10;

@@ -1,10 +1,9 @@
 //! The order of a turn. The harness treats an accepted log like one whose compression never ends.
 
+use harness::replicas::{config, Cluster, Host, P0};
 use mako_raft::ids::RunId;
 use mako_raft::replica::output::Gate;
 use mako_raft::types::snapshot::{Job, SnapshotEvent};
-
-use crate::harness::replicas::{config, Cluster, Host, P0};
 
 fn is_submitted(host: &mut Host) -> bool {
     host.accept(P0, &[b"log"]);

@@ -5,6 +5,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::fd::{FromRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
+use harness::address::own_address;
+use harness::cluster::{Node, Shard};
+use harness::library::STATUS_PORT;
+use harness::shard::IgnoresLogs;
+use harness::SOON;
 use mako_raft::config::members::{parse_address, verify_directory};
 use mako_raft::config::Builder;
 use mako_raft::helper::status::endpoint::StatusEndpoint;
@@ -13,10 +18,6 @@ use mako_raft::shard::MemberChange;
 use mako_raft::storage::disk::{group_directory, RealFiles};
 
 use super::alone;
-use crate::harness::address::own_address;
-use crate::harness::cluster::{Node, Shard};
-use crate::harness::library::STATUS_PORT;
-use crate::harness::SOON;
 
 const SEGMENT_BYTES: u64 = 256 << 10;
 const LOG_BYTES: usize = 32 << 10;
@@ -99,22 +100,6 @@ fn what_a_host_prints_to_a_closed_standard_error_reaches_no_file() {
         shard.shutdown().unwrap();
         verify_directory(data).unwrap();
     });
-}
-
-struct IgnoresLogs;
-
-impl mako_raft::Host for IgnoresLogs {
-    fn apply(&self, _: mako_raft::Log<'_>) -> Vec<u8> {
-        Vec::new()
-    }
-
-    fn save(&self, _: u32, _: &mut dyn std::io::Write) -> std::io::Result<()> {
-        Ok(())
-    }
-
-    fn load(&self, _: u32, _: &mut dyn Read) -> std::io::Result<()> {
-        Ok(())
-    }
 }
 
 /// The client of this test is none of the library's.

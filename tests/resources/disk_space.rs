@@ -1,6 +1,6 @@
 //! The space that a data directory takes.
 
-use crate::harness::library::Shard;
+use harness::library::Shard;
 
 #[test]
 fn an_empty_shard_takes_a_few_megabytes() {

@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
+use harness::cluster::{run, Shard};
+use harness::SOON;
 use mako_raft::helper::host::{CallbackRole, Callbacks, LogCall, PartitionCallbacks};
 use mako_raft::ids::PartitionId;
 use mako_raft::runtime::Runtime;
 
 use super::alone;
-use crate::harness::cluster::{run, Shard};
-use crate::harness::SOON;
 
 const P: PartitionId = PartitionId(0);
 

@@ -1,8 +1,5 @@
 //! What the library takes of its process: memory, system calls, threads, descriptors.
 
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod descriptors;
 mod disk_space;
 mod hot_path;

@@ -1,32 +1,16 @@
 //! The shards of a process share one memory budget.
 
-use std::io::{self, Read, Write};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
+use harness::address::own_address;
+use harness::shard::{start_shard, IgnoresLogs};
+use harness::wait::wait_until;
+use harness::SOON;
 use mako_raft::config::Builder;
-use mako_raft::{Host, Log, Shard};
+use mako_raft::Shard;
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 
 use super::alone;
-use crate::harness::address::own_address;
-use crate::harness::SOON;
-
-struct Sink;
-
-impl Host for Sink {
-    fn apply(&self, _: Log<'_>) -> Vec<u8> {
-        Vec::new()
-    }
-
-    fn save(&self, _: u32, _: &mut dyn Write) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn load(&self, _: u32, _: &mut dyn Read) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 fn limit_data(mib: u64) {
     setrlimit(Resource::Data, Rlimit { current: Some(mib << 20), ..getrlimit(Resource::Data) })
@@ -36,8 +20,7 @@ fn limit_data(mib: u64) {
 /// A shard of one replica. At level 0 its log is not trimmed, and so fills its share.
 fn start(host: &str, number: u16) -> Shard {
     let builder = Builder::new("a").member("a", &format!("{host}:{}", 7001 + number));
-    let shard =
-        Shard::start(builder.set("level_max", "0").build().unwrap(), Arc::new(Sink)).unwrap();
+    let shard = start_shard(&builder.set("level_max", "0"), Arc::new(IgnoresLogs));
     shard.transfer_leadership("a", SOON).unwrap();
     shard
 }
@@ -53,15 +36,6 @@ fn write(shard: &Shard, mib: usize) {
 fn log_mib(shard: &Shard) -> u64 {
     let status: serde_json::Value = serde_json::from_str(&shard.status_json()).unwrap();
     status["replica"]["log_memory_bytes"].as_u64().unwrap() >> 20
-}
-
-#[track_caller]
-fn wait_until(holds: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < SOON);
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 #[test]

@@ -3,11 +3,11 @@
 
 use std::sync::mpsc;
 
+use harness::library::Shard;
+use harness::SOON;
 use mako_raft::helper::{self, CallbackRole, LogCall};
 
 use super::alone;
-use crate::harness::library::Shard;
-use crate::harness::SOON;
 
 const LOG_MEMORY_MIB: usize = 8;
 const LOG_BYTES: usize = 256 << 10;

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{mpsc, Arc, Mutex};
 use std::time::Instant;
 
+use harness::library::Shard;
+use harness::SOON;
 use mako_raft::ffi::mako_raft_status;
 use mako_raft::ffi::setup::mako_raft_setup2;
 use mako_raft::helper::{self, CallbackRole};
 
 use super::alone;
-use crate::harness::library::Shard;
-use crate::harness::SOON;
 
 const PARTITIONS: u32 = 3;
 

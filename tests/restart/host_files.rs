@@ -1,5 +1,6 @@
 //! A member whose host keeps its own files, which are ahead of what the member knows after a crash.
 
+use harness::replicas::{config, P0, P1};
 use mako_raft::ids::{Level, Levels, LogIndex, ProcessId, Slot, Term};
 use mako_raft::replica::control::Control;
 use mako_raft::replica::log_start::{LogStart, StreamStart};
@@ -12,8 +13,7 @@ use mako_raft::types::snapshot::{
 };
 use raft::eraftpb::{ConfState, Entry, HardState};
 
-use crate::harness::replicas::{config, P0, P1};
-use crate::replaying::{entry, id, lineage, origin, TERM};
+use super::replaying::{entry, id, lineage, origin, TERM};
 
 const ADOPTED: SnapshotId = SnapshotId { index: LogIndex(4), digest: 77 };
 

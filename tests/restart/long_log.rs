@@ -5,14 +5,13 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
 
+use harness::replicas::{P0, P1};
 use mako_raft::ids::{Level, Levels, LogIndex, MemberId, ProcessId, Slot, Term, Time};
 use mako_raft::replica::log_start::{LogStart, StreamStart};
 use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::output::{Event, Gate, Outputs, WaitsFor};
 use mako_raft::replica::{Limits, Recovered};
 use raft::eraftpb::{ConfState, HardState, Message, MessageType};
-
-use crate::harness::replicas::{P0, P1};
 
 use super::replaying::{
     entry, id, leader_appends, leader_sends, lineage, meet, origin, Disk, Replaying, HELD_MAX,

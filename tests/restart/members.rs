@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use harness::cluster::{assert_same_streams, end_all, numbered, Node, Shard, Witness};
+use harness::replicas::{Cluster, Disk, P0};
+use harness::SOON;
 use mako_raft::helper::host::CallbackRole;
 use mako_raft::runtime::{Bound, Storage};
-
-use crate::harness::cluster::{assert_same_streams, end_all, numbered, Node, Shard, Witness};
-use crate::harness::replicas::{Cluster, Disk, P0};
-use crate::harness::SOON;
 
 #[test]
 fn a_process_that_comes_back_without_memory_is_rebuilt() {

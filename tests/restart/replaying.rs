@@ -5,6 +5,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::Arc;
 
+use harness::replicas::{config, Host, P0, P1};
 use mako_raft::ids::{Levels, MemberId, PartitionId, ProcessId, RunId, Slot, Time};
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::message::{PeerMessage, Standing};
@@ -13,8 +14,6 @@ use mako_raft::replica::payload::{ChunkWriter, Origin};
 use mako_raft::replica::{Limits, Recovered, ReplicaConfig};
 use mako_raft::storage::OlderEntries;
 use raft::eraftpb::{Entry, HardState, Message, MessageType};
-
-use crate::harness::replicas::{config, Host, P0, P1};
 
 pub const MIB: usize = 1 << 20;
 pub const LOG_BYTES: usize = 256 << 10;

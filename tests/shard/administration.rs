@@ -2,17 +2,19 @@
 
 use std::sync::atomic::Ordering;
 
+use harness::shard::{shut_down, wait_for_voters, Layout};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::config::members::parse_address;
 use mako_raft::shard::{DatabaseState, MemberChange};
 use mako_raft::{Error, Execution};
 
-use crate::fixture::{eventually, shut_down, shut_down_all, wait_for_voters, Layout, Replica};
-use crate::harness::SOON;
+use super::fixture::{shut_down_all, Replica};
 
 #[test]
 fn a_host_that_executes_first_is_paused_for_a_transfer_and_stays_clean() {
     let layout = Layout::new();
-    let replicas = layout.start(Execution::BeforeSubmitWithPause);
+    let replicas = Replica::start_all(&layout, Execution::BeforeSubmitWithPause);
     let execute = |replica: &Replica, log: &str| {
         replica.host.lists[0].lock().push(log.to_owned());
         replica.write(0, log).unwrap();
@@ -34,7 +36,7 @@ fn a_host_that_executes_first_is_paused_for_a_transfer_and_stays_clean() {
 #[test]
 fn a_restarted_replica_loads_its_snapshot_and_applies_the_rest() {
     let layout = Layout::new();
-    let [a, b, mut c] = layout.start(Execution::AfterCommit);
+    let [a, b, mut c] = Replica::start_all(&layout, Execution::AfterCommit);
     let mut written = Vec::new();
     // Until its log has been compacted, a replica replays the log instead.
     while c.host.loads.load(Ordering::SeqCst) == 0 {
@@ -57,7 +59,7 @@ fn a_restarted_replica_loads_its_snapshot_and_applies_the_rest() {
 #[test]
 fn a_member_is_added_and_the_leader_removed() {
     let layout = Layout::new();
-    let [a, b, c] = layout.start(Execution::AfterCommit);
+    let [a, b, c] = Replica::start_all(&layout, Execution::AfterCommit);
     a.write(0, "before").unwrap();
     let address = parse_address(&layout.address(3)).unwrap();
     b.shard.change_members(MemberChange::Add("d".into(), address), SOON).unwrap();

@@ -3,14 +3,16 @@
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::{io, thread};
 
+use harness::shard::{shut_down, wait_for_voters, Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::config::members::parse_address;
 use mako_raft::config::settings::BootstrapMode;
 use mako_raft::config::Builder;
 use mako_raft::shard::{MemberChange, Role};
 use mako_raft::{Error, Execution, Shard};
 
-use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, Replica, NAMES};
-use crate::harness::SOON;
+use super::fixture::Replica;
 
 const HIDDEN: usize = 100;
 
@@ -25,7 +27,7 @@ fn start(builder: &Builder) -> Replica {
 
 fn builder(layout: &Layout, name: &str) -> Builder {
     Builder::new(name)
-        .data_dir(layout.directory.path().join(name))
+        .data_dir(layout.path(name))
         .set("log_disk_bytes", "1MiB")
         .set("preferred_leader", "none")
 }
@@ -43,7 +45,7 @@ fn grow_and_wipe(layout: &Layout, a: Replica) -> [Replica; 2] {
     });
     wait_for_voters(&others[0].shard, &NAMES);
     drop(a);
-    std::fs::remove_dir_all(layout.directory.path().join("a")).unwrap();
+    std::fs::remove_dir_all(layout.path("a")).unwrap();
     others
 }
 
@@ -132,7 +134,7 @@ fn empty_founders_do_not_bootstrap_while_a_later_member_dials_them() {
     shut_down(founders.iter().map(|it| &it.shard));
     eventually(|| c.shard.force_new_cluster(SOON));
     let empty = ["a", "b"].map(|name| {
-        std::fs::remove_dir_all(layout.directory.path().join(name)).unwrap();
+        std::fs::remove_dir_all(layout.path(name)).unwrap();
         let replica = start(&original(name));
         // The survivor dials again within a second, and may introduce itself only after that.
         eventually(|| {

@@ -8,15 +8,17 @@ use std::io::{self, Read, Write};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use harness::shard::{shut_down, start_shard, Layout};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::config::Builder;
 use mako_raft::{
     Channel, ChannelError, Cluster, Error, Execution, ExecutionStart, Host, HostError, Log, Shard,
 };
 use parking_lot::Mutex;
 
-use crate::fixture::{eventually, shut_down, Layout, Lists};
-use crate::golden::exchange;
-use crate::harness::SOON;
+use super::fixture::Lists;
+use super::golden::exchange;
 
 /// A transaction is its timestamp.
 #[derive(Default)]
@@ -80,7 +82,7 @@ impl Host for Numbers {
 
 fn builder(layout: &Layout, number: usize) -> Builder {
     let write = |name: &str, text: &str| {
-        let path = layout.directory.path().join(name);
+        let path = layout.path(name);
         std::fs::write(&path, text).unwrap();
         path
     };
@@ -101,8 +103,7 @@ fn await_epoch(host: &Numbers, epoch: u64) -> u64 {
 #[test]
 fn a_transaction_is_acknowledged_once_every_shard_has_passed_it_and_undone_otherwise() {
     let (layout, hosts) = (Layout::new(), [(); 2].map(|()| Arc::<Numbers>::default()));
-    let start =
-        |it| Shard::start(builder(&layout, it).build().unwrap(), hosts[it].clone()).unwrap();
+    let start = |it| start_shard(&builder(&layout, it), hosts[it].clone());
     let shards = [0, 1].map(start);
     let execute = |timestamp: u64| {
         hosts[0].all.lock().insert(timestamp);
@@ -137,7 +138,7 @@ fn running_pair(layout: &Layout) -> ([Shard; 2], [Cluster; 2], [Arc<Numbers>; 2]
         let builder = builder(layout, it)
             .set("control_socket", layout.socket(&it.to_string()).to_str().unwrap())
             .set("pause_timeout_ms", "600000");
-        Shard::start(builder.build().unwrap(), hosts[it].clone()).unwrap()
+        start_shard(&builder, hosts[it].clone())
     };
     let shards = [0, 1].map(start);
     hosts.iter().for_each(|it| _ = await_epoch(it, 1));

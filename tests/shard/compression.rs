@@ -3,14 +3,16 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use harness::shard::{Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::backup::{Item, Reader};
 use mako_raft::config::Builder;
 use mako_raft::replica::payload::is_compressed;
 use mako_raft::Execution;
 use serde_json::Value;
 
-use crate::fixture::*;
-use crate::harness::SOON;
+use super::fixture::{shut_down_all, start_voters, Replica};
 
 fn builder(layout: &Layout, name: &str, codec: &str) -> Builder {
     layout
@@ -21,16 +23,13 @@ fn builder(layout: &Layout, name: &str, codec: &str) -> Builder {
 }
 
 fn start(builder: impl Fn(&str) -> Builder) -> [Replica; 3] {
-    let replicas = NAMES.map(|name| Replica::start(&builder(name), Execution::AfterCommit));
+    let replicas = start_voters(|name| Replica::start(&builder(name), Execution::AfterCommit));
     replicas[0].wait_until_leading();
-    for replica in &replicas {
-        wait_for_voters(&replica.shard, &NAMES);
-    }
     replicas
 }
 
 fn format_of(layout: &Layout, name: &str) -> u32 {
-    let meta = fs::read_to_string(layout.directory.path().join(name).join("group-0/META")).unwrap();
+    let meta = fs::read_to_string(layout.path(name).join("group-0/META")).unwrap();
     meta.lines().find_map(|line| line.strip_prefix("format ")).unwrap().parse().unwrap()
 }
 

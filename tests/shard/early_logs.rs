@@ -3,11 +3,13 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use harness::shard::{wait_for_voters, Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::shard::{DatabaseState, OnStepDown};
 use mako_raft::{Applied, Error, Execution};
 
-use crate::fixture::{eventually, shut_down_all, wait_for_voters, Layout, Replica, NAMES};
-use crate::harness::SOON;
+use super::fixture::{shut_down_all, Replica};
 
 const EXECUTES_FIRST: Execution = Execution::BeforeSubmit(OnStepDown::Reload);
 const SHORT: Duration = Duration::from_millis(600);
@@ -68,7 +70,7 @@ fn execute_on_a_stale_database(is_wiped: bool) -> Error {
     // In a new shard the empty database is current, so this early log is committed.
     commit_and_stop(&layout, EXECUTES_FIRST);
     if is_wiped {
-        std::fs::remove_dir_all(layout.directory.path().join("a")).unwrap();
+        std::fs::remove_dir_all(layout.path("a")).unwrap();
     }
     let (replicas, outcome) = start_with_early_log(&layout, EXECUTES_FIRST, "stale", SHORT);
     eventually(|| {

@@ -4,9 +4,9 @@
 #[path = "../../examples/kv.rs"]
 mod kv;
 
+use harness::shard::{Layout, NAMES};
+use harness::wait::eventually;
 use mako_raft::{Host, Log};
-
-use crate::fixture::{eventually, Layout, NAMES};
 
 fn write(servers: &[kv::Server], command: &str) -> String {
     eventually(|| servers.iter().find_map(|it| it.execute(command).ok()).ok_or(command))
@@ -26,7 +26,7 @@ fn copy(source: &kv::Store, target: &kv::Store) {
 fn the_store_survives_a_restart_of_all_replicas() {
     let layout = Layout::new();
     let start = |name: &str| {
-        let directory = layout.directory.path().join(name).display().to_string();
+        let directory = layout.path(name).display().to_string();
         let members =
             NAMES.iter().enumerate().map(|(at, name)| format!("{name}={}", layout.address(at)));
         kv::Server::start(

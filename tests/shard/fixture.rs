@@ -1,34 +1,15 @@
-//! A shard of three replicas whose host keeps a list of logs for each partition.
+//! Running replicas with their hosts. The default host keeps a list of logs for each partition.
 
-use std::fmt::Debug;
 use std::io::{self, Read, Write};
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
+use harness::shard::{shut_down, start_shard, wait_for_voters, Layout, NAMES, PARTITIONS};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::config::Builder;
 use mako_raft::{Applied, Error, Execution, Host, Log, Shard};
 use parking_lot::Mutex;
-use tempfile::TempDir;
-
-use crate::harness::address::own_address;
-use crate::harness::SOON;
-
-pub const NAMES: [&str; 3] = ["a", "b", "c"];
-pub const PARTITIONS: u32 = 2;
-
-/// Repeats an operation that may fail while the shard elects a leader.
-pub fn eventually<T, E: Debug>(mut attempt: impl FnMut() -> Result<T, E>) -> T {
-    let began = Instant::now();
-    loop {
-        match attempt() {
-            Ok(result) => return result,
-            Err(error) => assert!(began.elapsed() < SOON, "{error:?}"),
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
 
 #[derive(Default)]
 pub struct Lists {
@@ -78,20 +59,56 @@ impl Host for Lists {
     }
 }
 
-pub struct Replica {
+/// A replica and its host. This is not in the harness, so that a topic can add methods for its own
+/// type of host.
+pub struct Running<H> {
     pub shard: Shard,
-    pub host: Arc<Lists>,
+    pub host: Arc<H>,
 }
+
+impl<H: Host> Running<H> {
+    #[track_caller]
+    pub fn new(builder: &Builder, host: H) -> Self {
+        let host = Arc::new(host);
+        Self { shard: start_shard(builder, host.clone()), host }
+    }
+
+    /// Returns once it has heard from the leader, and has applied all that is committed.
+    pub fn catch_up(&self) {
+        eventually(|| self.shard.read_barrier(SOON).wait());
+    }
+}
+
+/// Starts each of [`NAMES`], and returns once each knows that all three vote.
+pub fn start_voters<H>(start: impl Fn(&str) -> Running<H>) -> [Running<H>; 3] {
+    let replicas = NAMES.map(start);
+    for replica in &replicas {
+        wait_for_voters(&replica.shard, &NAMES);
+    }
+    replicas
+}
+
+pub fn shut_down_all<'a, H: 'a>(replicas: impl IntoIterator<Item = &'a Running<H>>) {
+    shut_down(replicas.into_iter().map(|replica| &replica.shard));
+}
+
+pub type Replica = Running<Lists>;
 
 impl Replica {
     pub fn start(builder: &Builder, execution: Execution) -> Self {
-        let host = Arc::new(Lists { execution, ..Lists::default() });
-        Self { shard: Shard::start(builder.build().unwrap(), host.clone()).unwrap(), host }
+        Self::new(builder, Lists { execution, ..Lists::default() })
+    }
+
+    /// Starts a shard on disk. Returns once `a` leads and all three vote.
+    pub fn start_all(layout: &Layout, execution: Execution) -> [Self; 3] {
+        let replicas = start_voters(|name| Self::start(&layout.builder(name), execution));
+        replicas[0].wait_until_leading();
+        replicas
     }
 
     /// A linearizable read.
     pub fn read(&self, partition: u32) -> Vec<String> {
-        eventually(|| self.shard.read_barrier(SOON).wait());
+        self.catch_up();
         self.host.lists[partition as usize].lock().clone()
     }
 
@@ -102,66 +119,4 @@ impl Replica {
     pub fn wait_until_leading(&self) {
         eventually(|| self.shard.is_leader().then_some(()).ok_or_else(|| self.shard.status()));
     }
-}
-
-/// The addresses and directories of one shard.
-pub struct Layout {
-    pub host: String,
-    pub directory: TempDir,
-}
-
-impl Layout {
-    pub fn new() -> Self {
-        Self { host: own_address(), directory: tempfile::tempdir().unwrap() }
-    }
-
-    pub fn address(&self, number: usize) -> String {
-        format!("{}:{}", self.host, 7001 + number)
-    }
-
-    pub fn socket(&self, name: &str) -> PathBuf {
-        self.directory.path().join(format!("{name}.sock"))
-    }
-
-    pub fn builder(&self, name: &str) -> Builder {
-        self.in_memory(name)
-            .data_dir(self.directory.path().join(name))
-            .set("log_disk_bytes", "1MiB")
-    }
-
-    /// The election timeout is so long that a busy machine causes no election.
-    pub fn in_memory(&self, name: &str) -> Builder {
-        let builder =
-            Builder::new(name).partitions(PARTITIONS).election_timeout(Duration::from_secs(5));
-        NAMES
-            .iter()
-            .enumerate()
-            .fold(builder, |builder, (at, name)| builder.member(name, &self.address(at)))
-    }
-
-    /// Returns once `a` leads and all three vote.
-    pub fn start(&self, execution: Execution) -> [Replica; 3] {
-        let replicas = NAMES.map(|name| Replica::start(&self.builder(name), execution));
-        replicas[0].wait_until_leading();
-        replicas.iter().for_each(|replica| wait_for_voters(&replica.shard, &NAMES));
-        replicas
-    }
-}
-
-pub fn wait_for_voters(shard: &Shard, names: &[&str]) {
-    eventually(|| {
-        let status = shard.status().unwrap();
-        (status.voters == names).then_some(()).ok_or(status)
-    });
-}
-
-/// Shuts the replicas down at the same time, so that none waits to hand over to another.
-pub fn shut_down<'a>(shards: impl IntoIterator<Item = &'a Shard>) {
-    std::thread::scope(|scope| {
-        shards.into_iter().for_each(|shard| drop(scope.spawn(|| shard.shutdown().unwrap())));
-    });
-}
-
-pub fn shut_down_all(replicas: &[Replica]) {
-    shut_down(replicas.iter().map(|replica| &replica.shard));
 }

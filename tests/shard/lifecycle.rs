@@ -5,12 +5,10 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Barrier, OnceLock, Weak};
 
-use mako_raft::config::Builder;
+use harness::shard::Layout;
+use harness::SOON;
 use mako_raft::{Error, Host, HostError, Log, Shard};
 use parking_lot::Mutex;
-
-use crate::fixture::Layout;
-use crate::harness::SOON;
 
 const STATUS_PORT: u16 = 7101;
 
@@ -48,8 +46,8 @@ fn start(
     layout: &Layout,
     apply: impl Fn(Log<'_>) -> Result<(), HostError> + Send + Sync + 'static,
 ) -> (Shard, Receiver<String>) {
-    let builder = Builder::new("a").member("a", &layout.address(0)).status_port(STATUS_PORT);
-    let configuration = builder.data_dir(layout.directory.path().join("a")).build().unwrap();
+    let builder = layout.alone().status_port(STATUS_PORT);
+    let configuration = builder.data_dir(layout.path("a")).build().unwrap();
     let (sender, calls) = mpsc::channel();
     let shard = Shard::start(configuration, Arc::new(Scripted(apply, sender))).unwrap();
     assert_eq!(calls.recv_timeout(SOON).unwrap(), "leader: true");
@@ -113,7 +111,7 @@ fn a_host_that_fails_is_told_and_every_call_reports_the_cause() {
 #[test]
 fn a_shutdown_releases_the_host_and_its_files() {
     let layout = Layout::new();
-    let path = layout.directory.path().join("host.redb");
+    let path = layout.path("host.redb");
     let database = redb::Database::create(&path).unwrap();
     let (shard, _calls) = start(&layout, move |_| Ok(database.begin_write()?.commit()?));
     shard.submit(0, b"").unwrap().wait_timeout(SOON).unwrap();

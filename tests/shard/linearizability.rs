@@ -6,14 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam::channel::{bounded, Sender};
+use harness::shard::{shut_down, start_shard, wait_for_voters, Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::{Applied, Error, Host, Log, Pending, Shard};
 use parking_lot::Mutex;
 use todc_utils::specifications::register::{RegisterOperation, RegisterSpecification};
 use todc_utils::{Action, History, WGLChecker};
 
-use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, NAMES};
-use crate::harness::SOON;
-use crate::network::Network;
+use super::network::{private_address, Network};
 
 const WRITERS: usize = 2;
 const WRITES_PER_PHASE: usize = 12;
@@ -63,18 +64,10 @@ struct Experiment {
 
 impl Experiment {
     fn start(uses_barrier: bool) -> Self {
-        let (network, replicas, clock, history, unconfirmed) = Default::default();
-        let mut it = Self {
-            layout: Layout::new(),
-            network,
-            replicas,
-            uses_barrier,
-            clock,
-            history,
-            unconfirmed,
-        };
-        (0..3)
-            .for_each(|at| it.network.forward(&it.layout.address(at), it.layout.address(at + 100)));
+        let layout = Layout::new();
+        let network = Network::in_front_of(&layout);
+        let (replicas, clock, history, unconfirmed) = Default::default();
+        let mut it = Self { layout, network, replicas, uses_barrier, clock, history, unconfirmed };
         it.replicas = (0..3).map(|at| it.replica(at)).collect();
         it.replicas.iter().for_each(|(shard, _)| wait_for_voters(shard, &NAMES));
         it
@@ -82,9 +75,10 @@ impl Experiment {
 
     fn replica(&self, at: usize) -> (Shard, Arc<Register>) {
         let builder = self.layout.builder(NAMES[at]).election_timeout(Duration::from_millis(400));
-        let builder = builder.set("listen", &self.layout.address(at + 100)).set("drain_ms", "0");
+        let builder =
+            builder.set("listen", &private_address(&self.layout, NAMES[at])).set("drain_ms", "0");
         let register = Arc::new(Register::default());
-        (Shard::start(builder.build().unwrap(), register.clone()).unwrap(), register)
+        (start_shard(&builder, register.clone()), register)
     }
 
     fn now(&self) -> u64 {

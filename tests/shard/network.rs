@@ -8,6 +8,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::thread;
 
+use harness::shard::{Layout, NAMES};
 use mako_raft::transport::handshake::{Greeting, GREETING_BYTES};
 use parking_lot::{Condvar, Mutex};
 
@@ -18,9 +19,23 @@ pub struct Network {
     deaf: Mutex<Option<usize>>,
 }
 
+/// Where the replica with this name listens if its member address belongs to a proxy.
+pub fn private_address(layout: &Layout, name: &str) -> String {
+    layout.address(100 + NAMES.iter().position(|&it| it == name).unwrap())
+}
+
 impl Network {
+    /// Forwards the address of each member to its [`private_address`].
+    pub fn in_front_of(layout: &Layout) -> Arc<Self> {
+        let network = Arc::new(Self::default());
+        for (number, name) in NAMES.iter().enumerate() {
+            network.forward(&layout.address(number), private_address(layout, name));
+        }
+        network
+    }
+
     /// Forwards the connections to `public` to `private`, for as long as the test program runs.
-    pub fn forward(self: &Arc<Self>, public: &str, private: String) {
+    fn forward(self: &Arc<Self>, public: &str, private: String) {
         let (network, listener) = (self.clone(), TcpListener::bind(public).unwrap());
         thread::spawn(move || {
             for client in listener.incoming().flatten() {

@@ -4,27 +4,28 @@ use std::sync::atomic::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness::shard::Layout;
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::{Applied, Error, Execution, Pending};
 
-use crate::fixture::{eventually, shut_down_all, wait_for_voters, Layout, Replica, NAMES};
-use crate::harness::SOON;
-use crate::network::Network;
+use super::fixture::{shut_down_all, start_voters, Replica};
+use super::network::{private_address, Network};
 
 /// Starts a shard behind proxies, with a Raft log of at most 1 MiB. `a` leads.
 pub fn start() -> (Arc<Network>, [Replica; 3]) {
-    let (layout, network) = (Layout::new(), Arc::new(Network::default()));
-    (0..3).for_each(|at| network.forward(&layout.address(at), layout.address(at + 100)));
-    let replicas = [0, 1, 2].map(|at| {
+    let layout = Layout::new();
+    let network = Network::in_front_of(&layout);
+    let replicas = start_voters(|name| {
         let builder = layout
-            .in_memory(NAMES[at])
+            .in_memory(name)
             .election_timeout(Duration::from_millis(600))
-            .set("listen", &layout.address(at + 100))
+            .set("listen", &private_address(&layout, name))
             .set("log_memory_bytes", "1MiB")
             .set("slow_member_ms", "100")
             .set("drain_ms", "0");
         Replica::start(&builder, Execution::AfterCommit)
     });
-    replicas.iter().for_each(|replica| wait_for_voters(&replica.shard, &NAMES));
     replicas[0].wait_until_leading();
     eventually(|| replicas[0].write(1, "first"));
     replicas.iter().for_each(|replica| assert!(!replica.read(1).is_empty()));

@@ -3,13 +3,14 @@
 use std::fs;
 use std::time::Duration;
 
+use harness::shard::Layout;
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::backup::{Reader, Summary};
-use mako_raft::config::Builder;
 use mako_raft::shard::MemberChange;
 use mako_raft::{Error, Execution};
 
-use crate::fixture::*;
-use crate::harness::SOON;
+use super::fixture::{shut_down_all, Replica};
 
 fn verify(bytes: &[u8]) -> Summary {
     let mut reader = Reader::new(bytes).unwrap();
@@ -18,7 +19,7 @@ fn verify(bytes: &[u8]) -> Summary {
 }
 
 fn alone(layout: &Layout, (key, value): (&str, &str)) -> Replica {
-    let builder = Builder::new("a").member("a", &layout.address(0)).set(key, value);
+    let builder = layout.alone().set(key, value);
     let replica = Replica::start(&builder, Execution::AfterCommit);
     replica.wait_until_leading();
     replica
@@ -33,7 +34,7 @@ fn a_backup_has_the_snapshot_and_the_later_logs_on_disk_and_in_memory() {
         let snapshot = replica.shard.snapshot(SOON).unwrap();
         replica.write(0, "later").unwrap();
 
-        let (path, mut streamed) = (layout.directory.path().join("backup"), Vec::new());
+        let (path, mut streamed) = (layout.path("backup"), Vec::new());
         let to_file = replica.shard.backup(&path, SOON).unwrap();
         let to_stream = replica.shard.backup_to(&mut streamed, SOON).unwrap();
         for (last, bytes) in [(to_file, fs::read(&path).unwrap()), (to_stream, streamed)] {
@@ -60,9 +61,9 @@ fn a_replica_in_memory_takes_a_snapshot_if_it_cannot_set_its_entries_aside() {
 #[test]
 fn a_removed_replica_is_not_backed_up() {
     let layout = Layout::new();
-    let replicas = layout.start(Execution::AfterCommit);
+    let replicas = Replica::start_all(&layout, Execution::AfterCommit);
     eventually(|| replicas[0].shard.change_members(MemberChange::Remove("c".into()), SOON));
-    let (removed, path) = (&replicas[2].shard, layout.directory.path().join("backup"));
+    let (removed, path) = (&replicas[2].shard, layout.path("backup"));
     eventually(|| (removed.status().unwrap().role == "removed").then_some(()).ok_or("a member"));
     let result = removed.backup(&path, SOON);
     assert!(matches!(&result, Err(Error::Refused(why)) if why.starts_with("c was removed")));
@@ -73,7 +74,7 @@ fn a_removed_replica_is_not_backed_up() {
 #[test]
 fn a_survivor_leads_when_force_new_cluster_returns_and_rebuilds_the_others() {
     let layout = Layout::new();
-    let replicas = layout.start(Execution::AfterCommit);
+    let replicas = Replica::start_all(&layout, Execution::AfterCommit);
     replicas[0].write(0, "before").unwrap();
     assert_eq!(replicas[2].read(0), ["before"]);
     assert!(matches!(replicas[2].shard.force_new_cluster(SOON), Err(Error::Refused(_))));
@@ -83,7 +84,7 @@ fn a_survivor_leads_when_force_new_cluster_returns_and_rebuilds_the_others() {
     let survivor = Replica::start(&builder, Execution::AfterCommit);
     eventually(|| survivor.shard.force_new_cluster(SOON));
     survivor.write(0, "after").unwrap();
-    fs::remove_dir_all(layout.directory.path().join("b")).unwrap();
+    fs::remove_dir_all(layout.path("b")).unwrap();
     let rebuilt = Replica::start(&layout.builder("b"), Execution::AfterCommit);
     assert_eq!(rebuilt.read(0), ["before", "after"]);
     shut_down_all(&[survivor, rebuilt]);
@@ -92,7 +93,7 @@ fn a_survivor_leads_when_force_new_cluster_returns_and_rebuilds_the_others() {
 #[test]
 fn a_spill_directory_that_was_removed_is_created_again() {
     let layout = Layout::new();
-    let spill = layout.directory.path().join("spill");
+    let spill = layout.path("spill");
     fs::create_dir(&spill).unwrap();
     let replica = alone(&layout, ("spill_dir", spill.to_str().unwrap()));
     replica.write(0, "log").unwrap();
@@ -106,8 +107,8 @@ fn a_replica_whose_committed_entries_contradict_the_leader_says_so() {
     let layout = Layout::new();
     let builder = |name| layout.builder(name).election_timeout(Duration::from_secs(1));
     let start = |name| Replica::start(&builder(name), Execution::AfterCommit);
-    let data = |name| layout.directory.path().join(name);
-    let first = layout.start(Execution::AfterCommit);
+    let data = |name| layout.path(name);
+    let first = Replica::start_all(&layout, Execution::AfterCommit);
     shut_down_all(&first);
     assert!(std::process::Command::new("cp")
         .arg("-a")
@@ -131,5 +132,5 @@ fn a_replica_whose_committed_entries_contradict_the_leader_says_so() {
     let conflict = || witness.shard.report().snapshot.and_then(|it| it.conflict_index);
     eventually(|| conflict().ok_or("no conflict"));
     assert_eq!(witness.shard.report().database_state, mako_raft::shard::DatabaseState::Diverged);
-    crate::fixture::shut_down(stale.iter().chain([&witness]).map(|it| &it.shard));
+    shut_down_all(stale.iter().chain([&witness]));
 }

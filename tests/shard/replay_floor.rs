@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use harness::shard::{shut_down, start_shard, wait_for_voters, Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::config::Builder;
 use mako_raft::{Execution, ExecutionStart, Host, Log, SaveMode, Shard};
 use parking_lot::Mutex;
-
-use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, NAMES};
-use crate::harness::SOON;
 
 /// Long enough for many turns of the event loop.
 const A_WHILE: Duration = Duration::from_millis(300);
@@ -89,7 +89,7 @@ struct Replica {
 impl Replica {
     fn start(builder: Builder, blocked: u64) -> Self {
         let host = Arc::new(Numbers { blocked: blocked.into(), ..Numbers::default() });
-        let shard = Arc::new(Shard::start(builder.build().unwrap(), host.clone()).unwrap());
+        let shard = Arc::new(start_shard(&builder, host.clone()));
         host.shard.set(Arc::downgrade(&shard)).unwrap();
         Self { shard, host }
     }
@@ -145,8 +145,8 @@ fn the_floor_waits_for_a_held_log_with_an_older_transaction() {
 fn the_floor_follows_the_replay_at_a_restart() {
     let layout = Layout::new();
     let alone = || {
-        let builder = Builder::new("a").partitions(2).member("a", &layout.address(0));
-        builder.data_dir(layout.directory.path().join("a"))
+        let builder = layout.alone().partitions(2);
+        builder.data_dir(layout.path("a"))
     };
     let a = Replica::start(alone(), 0);
     eventually(|| a.host.is_executing.load(SeqCst).then_some(()).ok_or("not started"));

@@ -1,10 +1,11 @@
 //! The typed status, and its JSON across releases.
 
+use harness::shard::Layout;
 use mako_raft::shard::report::{DatabaseState, Health, Report, RequestPhase, Role, WaitsFor, Word};
 use mako_raft::Execution;
 use serde_json::{json, Value};
 
-use crate::fixture::{shut_down_all, Layout};
+use super::fixture::{shut_down_all, Replica};
 
 /// `/status` of a leader of that release.
 const RELEASED: &str = include_str!("../releases/status_d6cc33e.json");
@@ -12,6 +13,8 @@ const RELEASED: &str = include_str!("../releases/status_d6cc33e.json");
 const WITH_WATERMARK: &str = include_str!("../releases/status_ee264b32.json");
 /// The same of release 3ac14c7c, in a named shard of a cluster.
 const IN_CLUSTER: &str = include_str!("../releases/status_3ac14c7c.json");
+/// The same of release 9b1a0a26, whose host has declared a format.
+const WITH_HOST_FORMAT: &str = include_str!("../releases/status_9b1a0a26.json");
 
 fn assert_includes(ours: &Value, theirs: &Value, path: &str) {
     match theirs {
@@ -59,6 +62,16 @@ fn every_field_of_a_release_with_clusters_is_read() {
 }
 
 #[test]
+fn every_field_of_a_release_with_host_formats_is_read() {
+    let report: Report = serde_json::from_str(WITH_HOST_FORMAT).unwrap();
+    assert_includes(&json!(report), &serde_json::from_str(WITH_HOST_FORMAT).unwrap(), "");
+    assert_eq!(report.replica.unwrap().level, Some(10));
+    assert_eq!(report.assessment.unwrap().missing_links, Some(Vec::new()));
+    let format = report.host_format.unwrap();
+    assert_eq!((format.declared, format.writable), (1, 1));
+}
+
+#[test]
 fn unknown_fields_are_ignored_and_unknown_words_are_kept() {
     let mut later: Value = serde_json::from_str(RELEASED).unwrap();
     later["zones"] = json!([{ "name": "east" }]);
@@ -73,7 +86,7 @@ fn unknown_fields_are_ignored_and_unknown_words_are_kept() {
 #[test]
 fn the_counters_are_reported_with_and_without_an_event_loop() {
     let layout = Layout::new();
-    let replicas = layout.start(Execution::AfterCommit);
+    let replicas = Replica::start_all(&layout, Execution::AfterCommit);
     replicas[0].write(1, "four").unwrap();
     let running = replicas[0].shard.report();
     assert!(running.live && running.is_leader() && running.peer("b").unwrap().connected);

@@ -5,12 +5,11 @@ use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::Arc;
 
-use mako_raft::config::Builder;
+use harness::shard::{start_shard, Layout};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::types::snapshot::OnStepDown;
-use mako_raft::{Execution, Host, Log, Shard};
-
-use crate::fixture::{eventually, Layout};
-use crate::harness::SOON;
+use mako_raft::{Execution, Host, Log};
 
 const LOGS: u64 = 40;
 const LOG_BYTES: usize = 100_000;
@@ -58,11 +57,9 @@ fn replayed_by(
 ) -> u64 {
     let layout = Layout::new();
     let start = |execution| {
-        let builder =
-            Builder::new("a").member("a", &layout.address(0)).data_dir(layout.directory.path());
+        let builder = layout.alone().data_dir(layout.directory.path());
         let host = Arc::new(Counter { execution, padding, ..Counter::default() });
-        let shard =
-            Shard::start(builder.set("compression", codec).build().unwrap(), host.clone()).unwrap();
+        let shard = start_shard(&builder.set("compression", codec), host.clone());
         eventually(|| shard.is_leader().then_some(()).ok_or_else(|| shard.status()));
         (shard, host)
     };
@@ -95,8 +92,7 @@ fn logs_that_are_smaller_than_the_snapshot_are_replayed() {
 #[test]
 fn a_damaged_or_removed_snapshot_leaves_the_replay() {
     let damage = |layout: &Layout| {
-        let files =
-            fs::read_dir(layout.directory.path().join("group-0")).unwrap().map(Result::unwrap);
+        let files = fs::read_dir(layout.path("group-0")).unwrap().map(Result::unwrap);
         let mut parts =
             files.filter(|file| file.file_name().to_string_lossy().starts_with("state-"));
         let path = parts.next().unwrap().path();
@@ -105,8 +101,7 @@ fn a_damaged_or_removed_snapshot_leaves_the_replay() {
         fs::write(path, bytes).unwrap();
     };
     assert_eq!(replayed("off", 100, damage), LOGS + 1);
-    let remove =
-        |layout: &Layout| fs::remove_file(layout.directory.path().join("group-0/STATE")).unwrap();
+    let remove = |layout: &Layout| fs::remove_file(layout.path("group-0/STATE")).unwrap();
     assert_eq!(replayed("off", 100, remove), LOGS + 1);
 }
 

@@ -3,15 +3,17 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use harness::shard::{shut_down, Layout};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::{config, Error, Shard};
 
-use crate::fixture::{eventually, shut_down, Layout, Lists, Replica};
-use crate::golden::exchange;
-use crate::harness::SOON;
+use super::fixture::{Lists, Replica};
+use super::golden::exchange;
 
 /// `a` is the voter of partition 0, and `b` that of partition 1.
 fn start(layout: &Layout, name: &str) -> Replica {
-    let (host, place) = (&layout.host, layout.directory.path().join(name));
+    let (host, place) = (&layout.host, layout.path(name));
     let place = place.display();
     let text = format!(
         "site:\n  server:\n    - [\"a0:7001\", \"l0:7003\"]\n    - [\"b1:7002\", \"l1:7004\"]\n\
@@ -63,7 +65,7 @@ fn a_learner_follows_two_groups_and_resumes_both_from_its_disk() {
     write(&voters, 15..20);
     wait_for_logs(&learner, 20);
 
-    let (_, text) = exchange(&layout.directory.path().join("learner.sock"), "GET /text", "");
+    let (_, text) = exchange(&layout.path("learner.sock"), "GET /text", "");
     let text = String::from_utf8(text).unwrap();
     for (number, voter) in [(0, "a"), (1, "b")] {
         let line = |start: String| text.lines().find(|it| it.starts_with(&start)).expect(&text);

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness::shard::{shut_down, start_shard, wait_for_voters, Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::{Error, Host, Log, Shard};
 use parking_lot::RwLock;
-
-use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, NAMES};
-use crate::harness::SOON;
 
 /// A host without state, which all replicas share.
 #[derive(Default)]
@@ -36,7 +36,7 @@ impl Host for Saves {
 }
 
 fn start(layout: &Layout, host: &Arc<Saves>) -> [Shard; 3] {
-    let start = |name| Shard::start(layout.in_memory(name).build().unwrap(), host.clone()).unwrap();
+    let start = |name| start_shard(&layout.in_memory(name), host.clone());
     let shards = NAMES.map(start);
     eventually(|| shards[0].is_leader().then_some(()).ok_or("a does not lead"));
     wait_for_voters(&shards[0], &NAMES);

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use harness::shard::Layout;
+use harness::SOON;
 use mako_raft::shard::{DatabaseState, Role};
 use mako_raft::{Error, Execution};
 
-use crate::fixture::{shut_down_all, Layout, Replica};
-use crate::harness::SOON;
-use crate::outcomes::start;
-use crate::submission::block_on;
+use super::fixture::{shut_down_all, Replica};
+use super::outcomes::start;
+use super::submission::block_on;
 
 #[test]
 fn a_leader_that_is_cut_off_reports_the_loss_of_its_quorum_and_then_its_successor() {

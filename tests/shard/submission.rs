@@ -6,11 +6,11 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use mako_raft::config::Builder;
+use harness::shard::{shut_down, Layout};
+use harness::SOON;
 use mako_raft::{Error, Execution, Shard};
 
-use crate::fixture::{shut_down, shut_down_all, Layout, Lists, Replica};
-use crate::harness::SOON;
+use super::fixture::{shut_down_all, Lists, Replica};
 
 /// The smallest executor: it polls again only when it is woken.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
@@ -32,7 +32,7 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> T {
 #[test]
 fn each_submitter_gets_the_slot_and_the_response_of_its_own_log() {
     let layout = Layout::new();
-    let replicas = layout.start(Execution::AfterCommit);
+    let replicas = Replica::start_all(&layout, Execution::AfterCommit);
     let submit = |writer| {
         let logs = (0..200).map(|number| format!("{writer}-{number}"));
         let submitted = logs.map(|log| (replicas[0].shard.submit(0, log.as_bytes()).unwrap(), log));
@@ -79,9 +79,9 @@ fn without_a_quorum_nothing_completes_until_the_shutdown() {
 fn a_port_or_a_directory_that_is_in_use_is_named() {
     let layout = Layout::new();
     let _running = Replica::start(&layout.builder("a"), Execution::AfterCommit);
-    let other = layout.directory.path().join("other");
+    let other = layout.path("other");
     for (builder, cause) in [
-        (layout.builder("a"), layout.directory.path().join("a").display().to_string()),
+        (layout.builder("a"), layout.path("a").display().to_string()),
         (layout.builder("a").data_dir(other), layout.address(0)),
     ] {
         let host = Arc::new(Lists::default());
@@ -119,8 +119,7 @@ fn a_full_queue_refuses_one_form_of_submit_and_suspends_the_other() {
 
 #[test]
 fn threads_and_tasks_share_a_queue_that_is_always_full() {
-    let builder =
-        Builder::new("a").member("a", &Layout::new().address(0)).set("queue_bytes", "64KiB");
+    let builder = Layout::new().alone().set("queue_bytes", "64KiB");
     let replica = Replica::start(&builder, Execution::AfterCommit);
     let log = |writer: usize, number: usize| {
         format!("{writer} {number} {}", "x".repeat(number % 5 * 9_000))

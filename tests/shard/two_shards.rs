@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
+use harness::shard::Layout;
 use mako_raft::{Error, Execution};
 
-use crate::fixture::{shut_down_all, Layout};
+use super::fixture::{shut_down_all, Replica};
 
 #[test]
 fn one_of_two_shards_stops_without_disturbing_the_other() {
     let layouts = [Layout::new(), Layout::new()];
-    let [first, second] = layouts.each_ref().map(|layout| layout.start(Execution::AfterCommit));
+    let [first, second] =
+        layouts.each_ref().map(|layout| Replica::start_all(&layout, Execution::AfterCommit));
     first[0].write(0, "first").unwrap();
     second[0].write(0, "second").unwrap();
     first.iter().for_each(|replica| assert_eq!(replica.read(0), ["first"]));
@@ -37,7 +39,7 @@ fn one_of_two_shards_stops_without_disturbing_the_other() {
     assert_eq!(second[0].shard.status().unwrap().term, term);
 
     // The ports and directories of the first shard are free again.
-    let again = layouts[0].start(Execution::AfterCommit);
+    let again = Replica::start_all(&layouts[0], Execution::AfterCommit);
     assert_eq!(again[2].read(0), ["first"]);
     shut_down_all(&again);
     shut_down_all(&second);

@@ -2,19 +2,20 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
-use std::sync::Arc;
 use std::time::Duration;
 
+use harness::shard::{Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::config::Builder;
 use mako_raft::shard::report::Watermark;
 use mako_raft::shard::DatabaseState;
-use mako_raft::{Applied, Error, Execution, ExecutionStart, Host, Log, Pending, Shard};
+use mako_raft::{Applied, Error, Execution, ExecutionStart, Host, Log, Pending};
 use mako_raft::{Cancellation, Digest, HostError};
 use parking_lot::Mutex;
 
-use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, NAMES};
-use crate::harness::SOON;
-use crate::network::Network;
+use super::fixture::{shut_down_all, start_voters, Running};
+use super::network::{private_address, Network};
 
 /// A transaction is its timestamp, and a log is a list of them.
 #[derive(Default)]
@@ -85,19 +86,11 @@ impl Host for Numbers {
     }
 }
 
-struct Replica {
-    shard: Shard,
-    host: Arc<Numbers>,
-}
+type Replica = Running<Numbers>;
 
 impl Replica {
     fn start(builder: Builder) -> Self {
-        Self::start_with(builder, Numbers::default())
-    }
-
-    fn start_with(builder: Builder, host: Numbers) -> Self {
-        let host = Arc::new(host);
-        Self { shard: Shard::start(builder.build().unwrap(), host.clone()).unwrap(), host }
+        Self::new(&builder, Numbers::default())
     }
 
     fn execute(&self, partition: u32, log: &str) -> Result<Pending<Applied>, Error> {
@@ -132,26 +125,21 @@ fn leader(replicas: &[Replica]) -> (&Replica, ExecutionStart) {
 }
 
 /// `a` executes.
-fn start(builder: impl Fn(usize) -> Builder) -> [Replica; 3] {
+fn start(builder: impl Fn(&str) -> Builder) -> [Replica; 3] {
     start_with(false, builder)
 }
 
-fn start_with(has_undo: bool, builder: impl Fn(usize) -> Builder) -> [Replica; 3] {
+fn start_with(has_undo: bool, builder: impl Fn(&str) -> Builder) -> [Replica; 3] {
     let host = || Numbers { has_undo, ..Numbers::default() };
-    let replicas = [0, 1, 2].map(|at| Replica::start_with(builder(at), host()));
-    replicas.iter().for_each(|replica| wait_for_voters(&replica.shard, &NAMES));
+    let replicas = start_voters(|name| Replica::new(&builder(name), host()));
     assert!(leader(&replicas[..1]).1.is_takeover);
     replicas
-}
-
-fn stop(replicas: &[Replica]) {
-    shut_down(replicas.iter().map(|replica| &replica.shard));
 }
 
 #[test]
 fn replay_receipts_and_reads_wait_for_the_promise_of_an_idle_partition() {
     let layout = Layout::new();
-    let replicas @ [a, b, _] = &start(|at| layout.in_memory(NAMES[at]));
+    let replicas @ [a, b, _] = &start(|name| layout.in_memory(name));
     assert!(a.execute(0, "").unwrap().wait_timeout(SOON).is_ok(), "it has no timestamp");
     let receipt = a.execute(0, "1 2").unwrap();
     a.shard.promise(1, 1).unwrap();
@@ -168,15 +156,15 @@ fn replay_receipts_and_reads_wait_for_the_promise_of_an_idle_partition() {
     assert_eq!(*b.host.all.lock(), [1, 2].into());
     eventually(|| (a.shard.watermark() == 2).then_some(()).ok_or(a.shard.watermark()));
     assert_eq!(b.shard.watermark(), 0);
-    stop(replicas);
+    shut_down_all(replicas);
 }
 
 #[test]
 fn a_takeover_cuts_inside_a_log_and_the_former_leader_reloads() {
-    let (layout, network) = (Layout::new(), Arc::new(Network::default()));
-    (0..3).for_each(|at| network.forward(&layout.address(at), layout.address(at + 100)));
-    let replicas @ [a, others @ ..] = &start(|at| {
-        let builder = layout.in_memory(NAMES[at]).set("listen", &layout.address(at + 100));
+    let layout = Layout::new();
+    let network = Network::in_front_of(&layout);
+    let replicas @ [a, others @ ..] = &start(|name| {
+        let builder = layout.in_memory(name).set("listen", &private_address(&layout, name));
         builder.election_timeout(Duration::from_secs(1))
     });
     let receipt = a.execute(0, "1 4").unwrap();
@@ -193,15 +181,15 @@ fn a_takeover_cuts_inside_a_log_and_the_former_leader_reloads() {
     assert_eq!(receipt.wait_timeout(SOON), Err(Error::OutcomeUnknown));
     assert_eq!(a.shard.watermark(), 2, "transaction 4 must not look acknowledged");
     replicas.iter().for_each(|it| it.wait_for([1, 2, 5]));
-    stop(replicas);
+    shut_down_all(replicas);
 }
 
 #[test]
 fn a_former_leader_undoes_before_it_replays_a_timestamp_that_it_had_used() {
-    let (layout, network) = (Layout::new(), Arc::new(Network::default()));
-    (0..3).for_each(|at| network.forward(&layout.address(at), layout.address(at + 100)));
-    let replicas @ [a, others @ ..] = &start_with(true, |at| {
-        let builder = layout.in_memory(NAMES[at]).set("listen", &layout.address(at + 100));
+    let layout = Layout::new();
+    let network = Network::in_front_of(&layout);
+    let replicas @ [a, others @ ..] = &start_with(true, |name| {
+        let builder = layout.in_memory(name).set("listen", &private_address(&layout, name));
         builder.election_timeout(Duration::from_secs(1))
     });
     let committed = a.execute(0, "1 4").unwrap();
@@ -219,14 +207,14 @@ fn a_former_leader_undoes_before_it_replays_a_timestamp_that_it_had_used() {
     a.shard.read_barrier(SOON).wait().unwrap();
     assert_eq!(*a.host.all.lock(), [1, 2, 5].into());
     assert_eq!((a.host.cuts.lock().clone(), a.loads()), (vec![2], 0));
-    stop(replicas);
+    shut_down_all(replicas);
 }
 
 #[test]
 fn a_leader_undoes_a_refused_log_only_if_it_has_a_timestamp() {
     let layout = Layout::new();
     let replicas @ [a, ..] =
-        &start_with(true, |at| layout.in_memory(NAMES[at]).set("max_log_bytes", "1MiB"));
+        &start_with(true, |name| layout.in_memory(name).set("max_log_bytes", "1MiB"));
     let padding = " ".repeat(1 << 20);
     a.execute(0, "1").unwrap();
     a.execute(1, "2").unwrap();
@@ -240,13 +228,13 @@ fn a_leader_undoes_a_refused_log_only_if_it_has_a_timestamp() {
     assert!(a.execute(0, &format!(" {padding}")).is_err());
     eventually(|| (a.loads() == 1).then_some(()).ok_or("no reload"));
     assert_eq!(*a.host.cuts.lock(), [1]);
-    stop(replicas);
+    shut_down_all(replicas);
 }
 
 #[test]
 fn a_transfer_and_a_shutdown_drop_nothing() {
     let layout = Layout::new();
-    let replicas @ [a, b, _] = &start(|at| layout.builder(NAMES[at]));
+    let replicas @ [a, b, _] = &start(|name| layout.builder(name));
     let first = a.execute(0, "1").unwrap();
     a.shard.transfer_leadership("b", SOON).unwrap();
     assert_eq!(leader(&replicas[1..2]).1.after, 1);
@@ -257,18 +245,17 @@ fn a_transfer_and_a_shutdown_drop_nothing() {
     let last = b.execute(1, "2").unwrap();
     b.shard.shutdown().unwrap();
     assert!(last.wait_timeout(SOON).is_ok() && b.host.executing.lock().is_none());
-    stop(replicas);
+    shut_down_all(replicas);
     let restarted = NAMES.map(|name| Replica::start(layout.builder(name)));
     assert_eq!(leader(&restarted).1.after, 2);
     restarted.iter().for_each(|it| it.wait_for([1, 2]));
-    stop(&restarted);
+    shut_down_all(&restarted);
 }
 
 #[test]
 fn a_host_that_stops_too_slowly_continues_above_its_last_log() {
     let layout = Layout::new();
-    let replicas @ [a, ..] =
-        &start(|at| layout.in_memory(NAMES[at]).set("pause_timeout_ms", "200"));
+    let replicas @ [a, ..] = &start(|name| layout.in_memory(name).set("pause_timeout_ms", "200"));
     let blocks_stop = a.host.executing.lock();
     let check = format!("{:?}", a.shard.check(SOON));
     assert!(check.contains("raft.pause_timeout_ms"), "{check}");
@@ -277,12 +264,12 @@ fn a_host_that_stops_too_slowly_continues_above_its_last_log() {
     drop(blocks_stop);
     let restart = || a.host.executing.lock().filter(|start| !start.is_takeover);
     assert_eq!(eventually(|| restart().ok_or("it has not been started again")).after, 8);
-    stop(replicas);
+    shut_down_all(replicas);
 }
 
 #[test]
 fn a_repeated_promise_adds_no_entry() {
-    let alone = Builder::new("a").partitions(2).member("a", &Layout::new().address(0));
+    let alone = Layout::new().alone().partitions(2);
     let replicas = [Replica::start(alone)];
     let (a, _) = leader(&replicas);
     let commit_after = |log| {
@@ -296,7 +283,7 @@ fn a_repeated_promise_adds_no_entry() {
 #[test]
 fn the_watermark_never_passes_a_refused_log() {
     let layout = Layout::new();
-    let replicas @ [a, ..] = &start(|at| layout.in_memory(NAMES[at]).set("max_log_bytes", "1MiB"));
+    let replicas @ [a, ..] = &start(|name| layout.in_memory(name).set("max_log_bytes", "1MiB"));
     a.shard.promise(1, 100).unwrap();
     a.execute(0, "1").unwrap().wait_timeout(SOON).unwrap();
     a.host.all.lock().extend([2, 3]);
@@ -306,12 +293,12 @@ fn the_watermark_never_passes_a_refused_log() {
     assert!(matches!(after, Err(Error::Lost | Error::NotLeader { .. })), "{after:?}");
     replicas.iter().for_each(|it| it.wait_for([1]));
     assert!(leader(replicas).1.after >= 100);
-    stop(replicas);
+    shut_down_all(replicas);
 }
 
 #[test]
 fn a_shard_that_is_held_at_an_earlier_level_says_why_nothing_executes() {
-    let alone = Builder::new("a").member("a", &Layout::new().address(0));
+    let alone = Layout::new().alone();
     let replica = Replica::start(alone.set("level_max", "6"));
     eventually(|| {
         let reason = replica.shard.report().reason.unwrap();
@@ -322,8 +309,8 @@ fn a_shard_that_is_held_at_an_earlier_level_says_why_nothing_executes() {
 
 const LOGS: u64 = 100;
 
-fn little_memory(layout: &Layout, at: usize, spill_bytes: &str) -> Builder {
-    let builder = layout.builder(NAMES[at]).set("log_disk_bytes", "1GiB");
+fn little_memory(layout: &Layout, name: &str, spill_bytes: &str) -> Builder {
+    let builder = layout.builder(name).set("log_disk_bytes", "1GiB");
     let builder = builder.set("log_memory_bytes", "2MiB").set("fragment_bytes", "32KiB");
     builder.set("spill_bytes", spill_bytes)
 }
@@ -336,7 +323,7 @@ fn execute_long_logs(leader: &Replica) {
 }
 
 fn stall(layout: &Layout, spill_bytes: &str) -> [Replica; 3] {
-    let replicas = start(|at| little_memory(layout, at, spill_bytes));
+    let replicas = start(|name| little_memory(layout, name, spill_bytes));
     execute_long_logs(&replicas[0]);
     replicas
 }
@@ -354,13 +341,13 @@ fn held_logs_spill_and_do_not_stop_later_entries() {
         replica.wait_for_held(|it| (it.held_bytes, it.spilled_bytes) == (0, 0));
         replica.wait_for(1..=LOGS);
     }
-    stop(&replicas);
+    shut_down_all(&replicas);
 }
 
 #[test]
 fn without_a_spill_only_the_partition_that_is_ahead_waits() {
     let layout = Layout::new();
-    let replicas @ [a, ..] = &start(|at| little_memory(&layout, at, "0"));
+    let replicas @ [a, ..] = &start(|name| little_memory(&layout, name, "0"));
     for timestamp in 1..=LOGS {
         a.execute(0, &format!("{timestamp:50000}")).unwrap();
         // Logs that are in flight together could fill the memory twice, which causes a clean stop.
@@ -370,14 +357,14 @@ fn without_a_spill_only_the_partition_that_is_ahead_waits() {
     assert!(held.held_bytes < 640 << 10, "{held:?}");
     a.shard.promise(1, LOGS).unwrap();
     replicas.iter().for_each(|it| it.wait_for(1..=LOGS));
-    stop(replicas);
+    shut_down_all(replicas);
 }
 
 #[test]
 fn a_shutdown_lets_a_waiting_partition_submit_its_last_logs() {
     let layout = Layout::new();
-    let replicas @ [a, b, _] = &start(|at| {
-        little_memory(&layout, at, "0").set("queue_bytes", "1MiB").set("drain_ms", "60000")
+    let replicas @ [a, b, _] = &start(|name| {
+        little_memory(&layout, name, "0").set("queue_bytes", "1MiB").set("drain_ms", "60000")
     });
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -388,5 +375,5 @@ fn a_shutdown_lets_a_waiting_partition_submit_its_last_logs() {
         a.shard.shutdown().unwrap();
     });
     b.wait_for(1..=LOGS);
-    stop(replicas);
+    shut_down_all(replicas);
 }

@@ -3,12 +3,11 @@
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use harness::cluster::{numbered, run, Node, Shard};
+use harness::SOON;
 use mako_raft::helper::host::Callbacks;
 use mako_raft::replica::Timing;
 use mako_raft::runtime::{Refusal, Waited};
-
-use crate::harness::cluster::{numbered, run, Node, Shard};
-use crate::harness::SOON;
 
 #[test]
 fn a_drain_waits_until_everything_accepted_is_delivered() {

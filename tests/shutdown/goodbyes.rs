@@ -3,10 +3,10 @@
 
 use std::time::{Duration, Instant};
 
+use harness::cluster::{Node, Shard};
+use harness::wait::wait_for;
+use harness::SOON;
 use mako_raft::runtime::{Refusal, RuntimeConfig};
-
-use crate::harness::cluster::{Node, Shard};
-use crate::harness::SOON;
 
 /// Long, so that a drain that waits for it shows.
 const DRAIN_WAIT: Duration = Duration::from_secs(20);
@@ -46,11 +46,7 @@ fn a_quorum_lost_through_goodbyes_is_not_announced_and_the_drain_ends_at_once() 
     (0..10u8).for_each(|n| {
         assert!(nodes[0].port(0).submit(&[n]).is_ok(), "kept, since nobody else leads")
     });
-    let deadline = Instant::now() + SOON;
-    while nodes[0].runtime.status().unwrap()[0].1.role != "suspended" {
-        assert!(Instant::now() < deadline, "it has no quorum");
-        std::thread::yield_now();
-    }
+    wait_for("it has no quorum", || nodes[0].runtime.status().unwrap()[0].1.role == "suspended");
     assert!(nodes[0].port(0).submit(b"suspended").is_ok());
     let began = Instant::now();
     nodes[0].runtime.drain();

@@ -5,13 +5,12 @@ use std::net::TcpListener;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use harness::child::in_a_process;
+use harness::cluster;
+use harness::library::{Shard, PORT};
+use harness::SOON;
 use mako_raft::helper::{self, CallbackRole, HelperError, Outcome};
 use mako_raft::runtime::Refusal;
-
-use crate::harness::child::in_a_process;
-use crate::harness::cluster;
-use crate::harness::library::{Shard, PORT};
-use crate::harness::SOON;
 
 /// While it lives, the leader callback of partition 0 is in its first log.
 struct Stuck {

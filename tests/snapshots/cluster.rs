@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use harness::cluster::Shard;
+use harness::SOON;
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::Status;
 use mako_raft::runtime::{Bound, Runtime, RuntimeConfig, Storage};
@@ -12,9 +14,7 @@ use mako_raft::storage::disk::simulated::SimulatedFiles;
 use mako_raft::storage::disk::FileSystem;
 use mako_raft::types::snapshot::{OnStepDown, RequestState, StoredSnapshot};
 
-use crate::harness::cluster::Shard;
-use crate::harness::SOON;
-use crate::host::{Host, Replay, BATCH, PARTITIONS};
+use super::host::{Host, Replay, BATCH, PARTITIONS};
 
 const SEGMENT_BYTES: u64 = 16 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);

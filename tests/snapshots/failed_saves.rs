@@ -1,28 +1,30 @@
 //! Saves that fail, in the host or on a full disk.
 
-use crate::cluster::{files, Cluster, Options, IN_MEMORY, ON_DISK};
-use crate::harness::lines::{turn_with_lines, LINES};
-use crate::host::Call;
+use harness::lines::{with_lines, LINES};
+
+use super::cluster::{files, Cluster, Options, IN_MEMORY, ON_DISK};
+use super::host::Call;
 
 #[test]
 fn a_save_that_fills_the_disk_leaves_no_file_and_is_retried_without_new_logs() {
-    let _turn = turn_with_lines();
-    let cluster =
-        Cluster::new(Options { processes: 1, can_pause: true, ballast: 1 << 20, ..ON_DISK });
-    let (host, disk) = (cluster.host(0), cluster.disk(0));
-    let blocked = host.block_next(Call::Save);
-    cluster.work_until(|| host.count(Call::Save) == 1);
-    // The other two parts fit.
-    cluster.wait_until(|| disk.used_bytes() > 2 << 20);
-    disk.set_capacity(Some(disk.used_bytes() + (700 << 10)));
-    drop(blocked);
+    with_lines(|| {
+        let cluster =
+            Cluster::new(Options { processes: 1, can_pause: true, ballast: 1 << 20, ..ON_DISK });
+        let (host, disk) = (cluster.host(0), cluster.disk(0));
+        let blocked = host.block_next(Call::Save);
+        cluster.work_until(|| host.count(Call::Save) == 1);
+        // The other two parts fit.
+        cluster.wait_until(|| disk.used_bytes() > 2 << 20);
+        disk.set_capacity(Some(disk.used_bytes() + (700 << 10)));
+        drop(blocked);
 
-    let line = LINES.wait(log::Level::Warn, "/data/0/group-0", 1).remove(0);
-    assert!(line.contains("free space") && !line.contains("restart"), "{line}");
-    cluster.wait_until(|| files(disk, "state-").is_empty());
-    disk.set_capacity(None);
-    cluster.wait_until(|| cluster.status(0).snapshot.stored.is_some());
-    cluster.finish();
+        let line = LINES.wait(log::Level::Warn, "/data/0/group-0", 1).remove(0);
+        assert!(line.contains("free space") && !line.contains("restart"), "{line}");
+        cluster.wait_until(|| files(disk, "state-").is_empty());
+        disk.set_capacity(None);
+        cluster.wait_until(|| cluster.status(0).snapshot.stored.is_some());
+        cluster.finish();
+    });
 }
 
 #[test]

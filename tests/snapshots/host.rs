@@ -6,13 +6,12 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{mpsc, Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use harness::SOON;
 use mako_raft::helper::host::{
     CallbackRole, Callbacks, HostDatabase, LogCall, PartitionCallbacks, PauseCallbacks,
 };
 use mako_raft::ids::{PartitionId, Slot};
 use mako_raft::runtime::{Partition, StateReader, StateWriter};
-
-use crate::harness::SOON;
 
 pub const PARTITIONS: usize = 3;
 pub const BATCH: usize = 4;

@@ -2,12 +2,12 @@
 
 use std::sync::mpsc;
 
+use harness::cluster::Shard;
+use harness::SOON;
 use mako_raft::runtime::Storage;
 
-use crate::cluster::{files, Cluster, ON_DISK};
-use crate::harness::cluster::Shard;
-use crate::harness::SOON;
-use crate::host::{Call, PARTITIONS};
+use super::cluster::{files, Cluster, ON_DISK};
+use super::host::{Call, PARTITIONS};
 
 fn compacted_and_stopped() -> Cluster {
     let mut cluster = Cluster::new(ON_DISK);

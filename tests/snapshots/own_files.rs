@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use harness::cluster::{assert_same_streams, end_all, numbered, Node, Shard};
 use mako_raft::helper::host::{Callbacks, PartitionCallbacks};
 use mako_raft::ids::{PartitionId, Slot};
 use mako_raft::runtime::{Bound, RuntimeConfig};
 use mako_raft::storage::disk::simulated::SimulatedFiles;
 
-use crate::cluster::{eventually, is_compacted, open_storage};
-use crate::harness::cluster::{assert_same_streams, end_all, numbered, Node, Shard};
+use super::cluster::{eventually, is_compacted, open_storage};
 
 fn shard() -> Shard {
     let adjust = |config: &mut RuntimeConfig| config.limits.log_disk_bytes = 64 << 10;

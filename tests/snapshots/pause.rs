@@ -1,11 +1,11 @@
 //! The pause and resume callbacks.
 
+use harness::lines::{with_lines, LINES};
 use mako_raft::runtime::RuntimeConfig;
 use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
 
-use crate::cluster::{Cluster, Options, IN_MEMORY};
-use crate::harness::lines::{turn_with_lines, LINES};
-use crate::host::Call::{Gained, Load, Lost, Pause, Resume, Save};
+use super::cluster::{Cluster, Options, IN_MEMORY};
+use super::host::Call::{Gained, Load, Lost, Pause, Resume, Save};
 
 const PAUSING: Options =
     Options { can_pause: true, on_step_down: OnStepDown::Unknown, ..IN_MEMORY };
@@ -46,23 +46,24 @@ fn logs_that_are_submitted_while_the_host_pauses_do_not_cancel_the_transfer() {
 
 #[test]
 fn a_late_pause_cancels_the_transfer_and_is_resumed_once() {
-    let _turn = turn_with_lines();
-    let adjust = |config: &mut RuntimeConfig| config.timing.pause_timeout_ms = 100;
-    let mut cluster = Cluster::new(Options { adjust, ..PAUSING });
-    let host = cluster.host(0).clone();
-    let blocked = host.block_next(Pause);
-    cluster.prefer(1);
-    LINES.wait(log::Level::Warn, "raft.pause_timeout_ms", 1);
-    cluster.prefer(0);
-    cluster.commit(10);
-    assert_eq!(host.calls(), [Gained, Pause]);
-    drop(blocked);
-    cluster.wait_until(|| host.count(Resume) > 0);
-    assert_eq!(host.calls()[..3], [Gained, Pause, Resume]);
-    cluster.commit(10);
-    cluster.assert_converges();
-    cluster.kill_all();
-    assert_eq!(host.count(Pause), host.count(Resume));
+    with_lines(|| {
+        let adjust = |config: &mut RuntimeConfig| config.timing.pause_timeout_ms = 100;
+        let mut cluster = Cluster::new(Options { adjust, ..PAUSING });
+        let host = cluster.host(0).clone();
+        let blocked = host.block_next(Pause);
+        cluster.prefer(1);
+        LINES.wait(log::Level::Warn, "raft.pause_timeout_ms", 1);
+        cluster.prefer(0);
+        cluster.commit(10);
+        assert_eq!(host.calls(), [Gained, Pause]);
+        drop(blocked);
+        cluster.wait_until(|| host.count(Resume) > 0);
+        assert_eq!(host.calls()[..3], [Gained, Pause, Resume]);
+        cluster.commit(10);
+        cluster.assert_converges();
+        cluster.kill_all();
+        assert_eq!(host.count(Pause), host.count(Resume));
+    });
 }
 
 #[test]

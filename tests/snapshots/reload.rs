@@ -1,10 +1,10 @@
 //! A former leader whose database holds transactions that are not in the log.
 
+use harness::lines::{with_lines, LINES};
 use mako_raft::types::snapshot::{DatabaseState, OnStepDown, RefusalKind};
 
-use crate::cluster::{Cluster, Options, IN_MEMORY};
-use crate::harness::lines::{turn_with_lines, LINES};
-use crate::host::{Call, BATCH};
+use super::cluster::{Cluster, Options, IN_MEMORY};
+use super::host::{Call, BATCH};
 
 #[test]
 fn a_former_leader_reloads_after_its_step_down_callback_and_sees_slots_again() {
@@ -49,16 +49,17 @@ fn a_refusal_on_a_follower_is_divergence_only_if_the_host_was_not_told() {
 
 #[test]
 fn a_host_that_is_not_told_of_its_step_down_is_neither_paused_nor_reloaded() {
-    let _turn = turn_with_lines();
-    let mut cluster = Cluster::new(Options { can_pause: true, lost_code: None, ..IN_MEMORY });
-    LINES.wait(log::Level::Warn, "ignoring on_step_down: reload", 3);
-    cluster.prefer(1);
-    cluster.wait_for_leader(1);
-    cluster.commit(10);
-    cluster.snapshot(0);
-    let status = cluster.status(0).snapshot;
-    assert_eq!(status.database, DatabaseState::Diverged);
-    assert!(status.advice.is_some_and(|advice| advice.contains("restart")), "{status:?}");
-    assert_eq!(cluster.host(0).calls(), [Call::Gained]);
-    cluster.kill_all();
+    with_lines(|| {
+        let mut cluster = Cluster::new(Options { can_pause: true, lost_code: None, ..IN_MEMORY });
+        LINES.wait(log::Level::Warn, "ignoring on_step_down: reload", 3);
+        cluster.prefer(1);
+        cluster.wait_for_leader(1);
+        cluster.commit(10);
+        cluster.snapshot(0);
+        let status = cluster.status(0).snapshot;
+        assert_eq!(status.database, DatabaseState::Diverged);
+        assert!(status.advice.is_some_and(|advice| advice.contains("restart")), "{status:?}");
+        assert_eq!(cluster.host(0).calls(), [Call::Gained]);
+        cluster.kill_all();
+    });
 }

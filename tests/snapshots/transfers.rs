@@ -5,8 +5,8 @@ use std::time::Duration;
 use mako_raft::runtime::RuntimeConfig;
 use mako_raft::types::snapshot::{Activity, DatabaseState};
 
-use crate::cluster::{Cluster, Options, IN_MEMORY, ON_DISK};
-use crate::host::Call;
+use super::cluster::{Cluster, Options, IN_MEMORY, ON_DISK};
+use super::host::Call;
 
 #[test]
 fn a_process_that_comes_back_loads_the_database_of_another_and_leads_when_all_others_have_died() {

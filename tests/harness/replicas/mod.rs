@@ -67,6 +67,12 @@ pub struct Cluster {
     pub runs: u64,
 }
 
+impl Default for Cluster {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Cluster {
     pub fn new() -> Self {
         Self {

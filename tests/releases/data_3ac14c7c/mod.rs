@@ -2,7 +2,7 @@
 //! describes their contents. `tools/mako-raft/tests/released_backup.rs` restores the backups beside
 //! them.
 
-mod history;
+pub mod history;
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 use mako_raft::Shard;
 
 use self::history::{End, Recorded, CLUSTER, SINGLE};
-use crate::address::own_address;
-use crate::support::{unpack, TIMEOUT};
+use super::address::own_address;
+use super::support::{unpack, TIMEOUT};
 
 /// The address in the directories. `own_address` never returns it.
-const HOST: &str = "127.254.0.4";
+pub const HOST: &str = "127.254.0.4";
 
-fn unpack_directory(shard: &Recorded, root: &Path, format: u32) {
-    let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases/data_3ac14c7c");
+pub fn unpack_directory(release: &str, shard: &Recorded, root: &Path, format: u32) {
+    let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("releases/data_{release}"));
     let directory = root.join(shard.name);
     std::fs::create_dir(&directory).unwrap();
     unpack(&recorded.join(shard.name), &directory);
@@ -28,7 +28,7 @@ fn unpack_directory(shard: &Recorded, root: &Path, format: u32) {
 
 /// The shards of the cluster dial each other at their recorded addresses, so runs of the test on
 /// one machine must take turns. A run has its turn while it holds the result.
-fn reserve_host() -> TcpListener {
+pub fn reserve_host() -> TcpListener {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match TcpListener::bind((HOST, 7000)) {
@@ -39,14 +39,14 @@ fn reserve_host() -> TcpListener {
     }
 }
 
-fn lineage(shard: &Shard) -> String {
+pub fn lineage(shard: &Shard) -> String {
     shard.report().lineage().unwrap().id.clone()
 }
 
 #[test]
 fn a_data_directory_of_format_5_opens_with_its_whole_history_and_takes_more() {
     let root = tempfile::tempdir().unwrap();
-    unpack_directory(&SINGLE, root.path(), 5);
+    unpack_directory("3ac14c7c", &SINGLE, root.path(), 5);
     // The directory records the shard's address, so only the listening address can be chosen.
     let builder = SINGLE.builder(root.path(), HOST).set("listen", &own_address());
     let end = End { last: 405, highest: 406, slots: [203], next_epoch: 0 };
@@ -61,7 +61,7 @@ fn a_data_directory_of_format_5_opens_with_its_whole_history_and_takes_more() {
 fn a_compressed_cluster_of_format_6_opens_with_its_whole_history_and_takes_more() {
     let (_turn, root) = (reserve_host(), tempfile::tempdir().unwrap());
     for shard in &CLUSTER {
-        unpack_directory(shard, root.path(), 6);
+        unpack_directory("3ac14c7c", shard, root.path(), 6);
     }
     let builders = history::cluster_builders(root.path(), HOST);
     let end = End { last: 405, highest: 406, slots: [203, 10], next_epoch: 4 };

@@ -7,14 +7,14 @@ use std::path::Path;
 
 use mako_raft::ids::ProcessId;
 
-use crate::address::own_address;
-use crate::support::unpack;
+use super::address::own_address;
+use super::support::unpack;
 
 #[test]
 fn a_data_directory_of_format_4_opens_with_its_whole_history_and_takes_more() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let data = tempfile::tempdir().unwrap();
-    unpack(&root.join("tests/releases/data_ee264b32/directory"), data.path());
+    unpack(&root.join("releases/data_ee264b32/directory"), data.path());
     // The directory records the shard's address, so only the listening address can be chosen.
     let builder = history::builder("127.0.0.1:7001", data.path()).set("listen", &own_address());
     history::check_and_continue(&builder, None, |shard| {

@@ -6,16 +6,16 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness::shard::{wait_for_voters, Layout, NAMES, PARTITIONS};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::shard::report::{Checks, Comparison, Health, RequestPhase};
-use mako_raft::{
-    Cancellation, Digest, Execution, ExecutionStart, Host, HostError, Log, SaveMode, Shard,
-};
+use mako_raft::{Cancellation, Digest, Execution, ExecutionStart, Host, HostError, Log, SaveMode};
 use parking_lot::Mutex;
 
-use crate::fixture::{eventually, wait_for_voters, Layout, NAMES, PARTITIONS};
-use crate::golden::exchange;
-use crate::harness::SOON;
-use crate::network::Network;
+use crate::shard::fixture::Running;
+use crate::shard::golden::exchange;
+use crate::shard::network::{private_address, Network};
 
 #[derive(Clone, Copy, Default)]
 struct Row {
@@ -165,10 +165,7 @@ impl Host for Sums {
     }
 }
 
-pub struct Member {
-    pub shard: Shard,
-    pub host: Arc<Sums>,
-}
+pub type Member = Running<Sums>;
 
 impl Member {
     /// Runs one transaction with a log of this length, once this replica leads and is not stopped.
@@ -209,11 +206,6 @@ impl Member {
     pub fn assert_equal(&self) {
         let comparison = self.check();
         assert!(comparison.is_equal(), "{comparison:#?}");
-    }
-
-    /// Returns once it has heard from the leader, and has applied all that is committed.
-    pub fn catch_up(&self) {
-        eventually(|| self.shard.read_barrier(SOON).wait());
     }
 
     /// Returns the commit index once all its logs are delivered.
@@ -263,10 +255,7 @@ impl Plan {
     }
 
     pub fn behind_proxies(self) -> (Self, Arc<Network>) {
-        let network = Arc::new(Network::default());
-        for at in 0..NAMES.len() {
-            network.forward(&self.layout.address(at), self.layout.address(at + 100));
-        }
+        let network = Network::in_front_of(&self.layout);
         (Self { is_proxied: true, ..self }, network)
     }
 
@@ -282,7 +271,7 @@ impl Plan {
     }
 
     pub fn is_compacted(&self, name: &str) -> bool {
-        !self.layout.directory.path().join(name).join("group-0/segment-0000000001.log").exists()
+        !self.layout.path(name).join("group-0/segment-0000000001.log").exists()
     }
 
     fn launch(&self, name: &str, rows: [Mutex<Row>; 2]) -> Member {
@@ -290,14 +279,14 @@ impl Plan {
         let mut builder =
             if self.is_durable { layout.builder(name) } else { layout.in_memory(name) };
         builder = builder.set("control_socket", self.layout.socket(name).to_str().unwrap());
-        if let Some(at) = NAMES.iter().position(|&it| it == name).filter(|_| self.is_proxied) {
-            builder = builder.set("listen", &layout.address(at + 100));
+        if self.is_proxied && NAMES.contains(&name) {
+            builder = builder.set("listen", &private_address(layout, name));
         }
         for &(key, value) in self.settings {
             builder = builder.set(key, value);
         }
         let is_stopped = Mutex::new(execution == Execution::WithWatermark);
-        let host = Arc::new(Sums {
+        let host = Sums {
             execution,
             lacks_snapshots,
             save_mode,
@@ -305,8 +294,8 @@ impl Plan {
             rows,
             is_stopped,
             ..Sums::default()
-        });
-        Member { shard: Shard::start(builder.build().unwrap(), host.clone()).unwrap(), host }
+        };
+        Member::new(&builder, host)
     }
 
     /// Returns once `a` leads three voters, and has run a few transactions.

@@ -6,32 +6,27 @@ mod repair;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
+use harness::shard::Layout;
+use harness::wait::eventually;
+use harness::wait::wait_for;
+use harness::SOON;
 use mako_raft::shard::report::CheckVerdict;
 use mako_raft::shard::report::VoterProblem;
 use mako_raft::shard::{DatabaseState, OnStepDown};
 use mako_raft::{Error, Execution, SaveMode};
 
-use crate::fixture::{eventually, Layout, Replica};
-use crate::golden::exchange;
-use crate::harness::SOON;
+use super::fixture::{shut_down_all, Replica};
+use super::golden::exchange;
 use host::{Member, Plan};
 
 /// The kinds of host whose leader can be compared.
 const KINDS: [Execution; 3] =
     [Execution::AfterCommit, Execution::BeforeSubmitWithPause, Execution::WithWatermark];
 
-fn wait_for(what: &str, holds: impl Fn() -> bool) {
-    eventually(|| holds().then_some(()).ok_or(what));
-}
-
 fn set_slow<const N: usize>(members: [&Member; N], is_slow: bool) {
     for member in members {
         member.host.is_slow.store(is_slow, SeqCst);
     }
-}
-
-fn shut_down<const N: usize>(members: [&Member; N]) {
-    crate::fixture::shut_down(members.map(|member| &member.shard));
 }
 
 #[test]
@@ -43,7 +38,7 @@ fn equal_databases_agree_under_load_and_only_a_leader_that_executes_first_stops(
         let stops = if execution == Execution::AfterCommit { 0 } else { 3 };
         assert_eq!(a.host.stops.load(SeqCst), stops, "{execution:?}");
         assert!(plan.get("a", "/metrics").contains("mako_raft_checks_total{result=\"equal\"} 3\n"));
-        shut_down([&a, &b, &c]);
+        shut_down_all([&a, &b, &c]);
     }
 }
 
@@ -62,7 +57,7 @@ fn a_leader_that_cannot_pause_is_left_out_so_nobody_is_outvoted() {
     wait_for("the adopted database", || c.host.contents() == a.host.contents());
     assert_eq!(b.check().verdict, CheckVerdict::Incomplete);
     assert_eq!(c.shard.status().unwrap().database, DatabaseState::Clean);
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -80,9 +75,9 @@ fn another_version_a_failed_callback_and_a_stopped_voter_make_the_check_incomple
     c.host.digest_fails.store(true, SeqCst);
     assert!(third().reason.unwrap().ends_with("the table is locked"));
     assert_eq!(c.shard.status().unwrap().database, DatabaseState::Clean);
-    shut_down([&c]);
+    shut_down_all([&c]);
     assert_eq!(third().digest, None);
-    shut_down([&a, &b]);
+    shut_down_all([&a, &b]);
 }
 
 #[test]
@@ -100,7 +95,7 @@ fn a_check_is_refused_without_a_callback_or_below_its_level() {
     for member in [&a, &b, &c] {
         assert!(is_refused(member.shard.check(SOON), "raft.level_max"));
     }
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -118,7 +113,7 @@ fn the_periodic_check_compares_the_followers_and_rebuilds_nobody() {
         assert!(plan.get("b", "/metrics").contains("mako_raft_databases_differ 1\n"));
         let counters = [&a.host.digests, &a.host.stops, &b.host.loads, &c.host.loads];
         assert_eq!(counters.map(|it| it.load(SeqCst)), [0; 4]);
-        shut_down([&a, &b, &c]);
+        shut_down_all([&a, &b, &c]);
     }
 }
 
@@ -131,7 +126,7 @@ fn an_election_cancels_the_callbacks_and_a_replayed_entry_calls_none() {
         set_slow([&a, &b, &c], true);
         let check = scope.spawn(|| b.shard.check(SOON));
         wait_for("the digests", || [&a, &b, &c].iter().all(|it| it.host.digests.load(SeqCst) == 2));
-        shut_down([&a]);
+        shut_down_all([&a]);
         let result = check.join().unwrap();
         assert!(matches!(result, Err(Error::Refused(_))), "{result:?}");
     });
@@ -142,7 +137,7 @@ fn an_election_cancels_the_callbacks_and_a_replayed_entry_calls_none() {
     let a = plan.member("a");
     a.catch_up();
     assert_eq!((a.host.contents(), a.host.digests.load(SeqCst)), (b.host.contents(), 0));
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -173,7 +168,7 @@ fn slow_followers_spill_their_backlog_and_are_not_stuck_while_the_leader_commits
     });
     a.wait_until_healthy();
     a.assert_equal();
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -222,7 +217,7 @@ fn a_backlog_takes_the_space_of_a_backup_that_was_not_fetched() {
         set_slow([&b], false);
         assert!(was_retained);
     });
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -241,7 +236,7 @@ fn a_backlog_that_fits_nowhere_costs_the_digest_and_not_the_database() {
     c.host.is_slow.store(false, SeqCst);
     a.assert_equal();
     assert_eq!(c.host.loads.load(SeqCst), 0);
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -270,5 +265,5 @@ fn a_check_waits_for_a_live_scan_while_the_watermark_host_keeps_executing() {
         wait_for("the load", || scanner.host.loads.load(SeqCst) == 1);
         a.assert_equal();
     });
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }

@@ -2,14 +2,17 @@
 
 use std::sync::atomic::Ordering::SeqCst;
 
+use harness::shard::NAMES;
+use harness::wait::eventually;
+use harness::wait::wait_for;
+use harness::SOON;
 use mako_raft::shard::report::{CheckVerdict, Health};
 use mako_raft::shard::DatabaseState;
 use mako_raft::Execution;
 
 use super::host::{Member, Plan};
-use super::{shut_down, wait_for, KINDS};
-use crate::fixture::{eventually, NAMES};
-use crate::harness::SOON;
+use super::KINDS;
+use crate::shard::fixture::shut_down_all;
 
 /// Runs a check that finds a difference, and returns the outvoted processes.
 fn outvoted(member: &Member) -> Vec<String> {
@@ -56,7 +59,7 @@ fn an_outvoted_follower_is_rebuilt_and_its_snapshot_is_replaced_everywhere() {
         assert_eq!([&a, &b, &c].map(|it| it.host.loads.load(SeqCst)), [0, 0, 1]);
         a.wait_until_healthy();
         wait_for("new snapshots", || [&a, &b, &c].iter().all(|it| stored_index(it) > Some(wrong)));
-        shut_down([&a, &b, &c]);
+        shut_down_all([&a, &b, &c]);
     }
 }
 
@@ -94,13 +97,13 @@ fn neither_a_restart_nor_a_backup_brings_the_outvoted_database_back() {
     let [a, b, c] = with_only_the_wrong_snapshot(&plan);
     let refusal = a.shard.backup_to(&mut Vec::new(), SOON).unwrap_err().to_string();
     assert!(refusal.contains("found a wrong database"), "{refusal}");
-    shut_down([&c]);
+    shut_down_all([&c]);
     let c = plan.member("c");
     wait_for("the leader", || c.shard.status().unwrap().leader.is_some());
     a.host.saves_slowly.store(false, SeqCst);
     a.assert_equal();
     a.shard.backup_to(&mut Vec::new(), SOON).unwrap();
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -108,7 +111,7 @@ fn a_replica_that_had_to_load_the_suspect_snapshot_reloads_when_there_is_a_bette
     let (plan, network) = Plan::new(Execution::AfterCommit).behind_proxies();
     let [a, b, c] = with_only_the_wrong_snapshot(&plan);
     b.catch_up();
-    shut_down([&b]);
+    shut_down_all([&b]);
     network.isolate(Some(1));
     let b = plan.member("b");
     wait_for("the wrong database", || b.host.contents() == c.host.contents());
@@ -117,7 +120,7 @@ fn a_replica_that_had_to_load_the_suspect_snapshot_reloads_when_there_is_a_bette
     a.host.saves_slowly.store(false, SeqCst);
     wait_for("the reload", || b.host.loads.load(SeqCst) == 2);
     a.assert_equal();
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -126,12 +129,12 @@ fn without_snapshots_a_new_replay_on_which_all_agree_resolves_the_difference() {
     let old = plan.start();
     old[0].host.corrupt();
     assert!(outvoted(&old[0]).is_empty());
-    shut_down(old.each_ref());
+    shut_down_all(old.each_ref());
     let members = NAMES.map(|name| plan.member(name));
     wait_for("the finding", || members.iter().all(|it| it.checks().difference_index.is_some()));
     members[0].assert_equal();
     members[0].wait_until_healthy();
-    shut_down(members.each_ref());
+    shut_down_all(members.each_ref());
 }
 
 #[test]
@@ -150,7 +153,7 @@ fn a_database_in_the_hosts_own_files_stays_diverged_until_they_are_replaced() {
     assert_eq!(state(&c), DatabaseState::Diverged);
     assert!(c.shard.report().snapshot.unwrap().advice.unwrap().contains("own files"));
 
-    shut_down([&c]);
+    shut_down_all([&c]);
     let c = plan.member("c");
     c.catch_up();
     a.assert_equal();
@@ -164,7 +167,7 @@ fn a_database_in_the_hosts_own_files_stays_diverged_until_they_are_replaced() {
     write_until_compacted(&plan, &a, &["a", "b"]);
     let c = restart(&c);
     assert_eq!(state(&c), DatabaseState::Diverged);
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -190,11 +193,11 @@ fn followers_that_are_wrong_alike_outvote_nobody_and_the_leader_can_be_adopted()
         assert_eq!([&a, &b, &c].map(|it| it.host.loads.load(SeqCst)), [0, 1, 1], "{execution:?}");
         a.assert_equal();
         let right = a.host.contents();
-        shut_down([&a, &b, &c]);
+        shut_down_all([&a, &b, &c]);
 
         let members = NAMES.map(|name| plan.member(name));
         wait_for("the adopted database", || members.iter().all(|it| it.host.contents() == right));
-        shut_down(members.each_ref());
+        shut_down_all(members.each_ref());
     }
 }
 
@@ -213,7 +216,7 @@ fn a_follower_can_be_adopted_and_the_difference_outlasts_a_change_of_leader() {
         wait_for("the loads", || [&a, &b].iter().all(|it| it.host.loads.load(SeqCst) == 1));
         wait_for("the adopted database", || a.host.contents() == right);
         assert_eq!(a.checks().difference_index, None);
-        shut_down([&a, &b, &c]);
+        shut_down_all([&a, &b, &c]);
     }
 }
 
@@ -222,7 +225,7 @@ fn the_difference_stays_open_if_all_restart_from_the_outvoted_snapshot() {
     let plan = Plan::new(Execution::AfterCommit);
     let old = with_only_the_wrong_snapshot(&plan);
     old[1].catch_up();
-    shut_down(old.each_ref());
+    shut_down_all(old.each_ref());
     let [a, b, c] = NAMES.map(|name| plan.member(name));
     wait_for("the wrong database", || {
         [&a, &b].iter().all(|it| it.host.contents() == old[2].host.contents())
@@ -230,7 +233,7 @@ fn the_difference_stays_open_if_all_restart_from_the_outvoted_snapshot() {
     write_until_compacted(&plan, &a, &NAMES);
     // New snapshots of the same databases must not repair the outvoted one.
     a.shard.snapshot(SOON).unwrap();
-    shut_down([&c]);
+    shut_down_all([&c]);
     let c = plan.member("c");
     for _ in 0..2 {
         assert!(!b.check().is_equal() && a.checks().difference_index.is_some());
@@ -239,7 +242,7 @@ fn the_difference_stays_open_if_all_restart_from_the_outvoted_snapshot() {
     wait_for("the adopted database", || state(&c) == DatabaseState::Clean);
     a.assert_equal();
     a.wait_until_healthy();
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }
 
 #[test]
@@ -257,8 +260,8 @@ fn a_copy_of_a_wrong_follower_does_not_outvote_the_right_one() {
     c.catch_up();
     c.shard.snapshot(SOON).unwrap();
     assert_eq!([&a, &b, &c].map(|it| it.shard.report().snapshot.unwrap().counters.fetches), [0; 3]);
-    shut_down([&a]);
-    std::fs::remove_dir_all(plan.layout.directory.path().join("a")).unwrap();
+    shut_down_all([&a]);
+    std::fs::remove_dir_all(plan.layout.path("a")).unwrap();
     let a = plan.member("a");
     wait_for("the wrong database", || a.host.contents() == c.host.contents());
     eventually(|| a.shard.transfer_leadership("a", SOON));
@@ -271,5 +274,5 @@ fn a_copy_of_a_wrong_follower_does_not_outvote_the_right_one() {
     wait_for("the right database", || {
         [&a, &c].iter().all(|it| it.host.contents() == b.host.contents())
     });
-    shut_down([&a, &b, &c]);
+    shut_down_all([&a, &b, &c]);
 }

@@ -4,11 +4,13 @@ use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 
+use harness::shard::{shut_down, start_shard, Layout};
+use harness::SOON;
 use mako_raft::config::Builder;
 use mako_raft::ids::{Level, Levels, ProcessId, RunId};
 use mako_raft::transport::handshake::{Claims, Greeting, Identity, GREETING_BYTES};
 use mako_raft::types::cluster::{ChannelRequest, ClusterMessage, Place};
-use mako_raft::{Execution, Shard};
+use mako_raft::Execution;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType,
 };
@@ -16,8 +18,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use super::{await_epoch, builder, Numbers};
-use crate::fixture::{shut_down, Layout, Replica};
-use crate::harness::SOON;
+use crate::shard::fixture::Replica;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Peer {
@@ -56,7 +57,7 @@ impl Authority {
             ("a.key", key.serialize_pem()),
         ];
         let [ca, certificate, key] = files.map(|(name, text)| {
-            let path = layout.directory.path().join(name);
+            let path = layout.path(name);
             std::fs::write(&path, text).unwrap();
             path
         });
@@ -129,8 +130,7 @@ fn only_the_certificate_of_a_replica_opens_a_channel() {
     let (layout, authority) = (Layout::new(), Authority::new());
     let builders = authority.secure(&layout, [0, 1].map(|it| builder(&layout, it)));
     let hosts = [(); 2].map(|()| Arc::<Numbers>::default());
-    let shards =
-        [0, 1].map(|it| Shard::start(builders[it].build().unwrap(), hosts[it].clone()).unwrap());
+    let shards = [0, 1].map(|it| start_shard(&builders[it], hosts[it].clone()));
     await_epoch(&hosts[1], 1);
     let lineage = u64::from_str_radix(&shards[0].report().lineage().unwrap().id, 16).unwrap();
     let open = |peer: Peer| -> io::Result<[u8; 8]> {

@@ -1,7 +1,7 @@
 //! Compares the status pages and the answers of the control socket with the files in this folder.
 //!
 //! Programs parse these outputs, so a file may only gain fields. To update the files, run
-//! `MAKO_RAFT_ACCEPT=1 cargo test --workspace --test shard golden`.
+//! `MAKO_RAFT_ACCEPT=1 cargo test --workspace --test library golden`.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -9,11 +9,14 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use harness::repository;
+use harness::shard::{wait_for_voters, Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::config::settings::BootstrapMode;
 use mako_raft::Execution;
 
-use crate::fixture::{eventually, shut_down_all, wait_for_voters, Layout, Replica, NAMES};
-use crate::harness::SOON;
+use super::fixture::{shut_down_all, Replica};
 
 /// In the JSON, the values of these keys depend on the timing or on the machine.
 const VARYING_KEYS: &[&str] = &[
@@ -64,7 +67,7 @@ fn is_accepting() -> bool {
 
 /// Waits for at most `timeout` until `output` equals the file.
 fn assert_golden(file: &str, timeout: Duration, output: impl Fn() -> String) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/shard/golden").join(file);
+    let path = repository().join("tests/shard/golden").join(file);
     if is_accepting() {
         return fs::write(path, output()).unwrap();
     }

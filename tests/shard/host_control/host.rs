@@ -2,16 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
-use std::sync::Arc;
 use std::time::Duration;
 
+use harness::SOON;
 use mako_raft::config::Builder;
-use mako_raft::{
-    Cancellation, Digest, Error, Execution, ExecutionStart, Host, HostError, Log, Shard,
-};
+use mako_raft::{Cancellation, Digest, Error, Execution, ExecutionStart, Host, HostError, Log};
 use parking_lot::{Condvar, Mutex};
 
-use crate::harness::SOON;
+use crate::shard::fixture::Running;
 
 #[derive(Default)]
 struct Calls {
@@ -122,17 +120,13 @@ impl Host for Recorder {
     }
 }
 
-pub struct Replica {
-    pub shard: Shard,
-    pub host: Arc<Recorder>,
-}
+pub type Replica = Running<Recorder>;
 
 impl Replica {
     pub fn start(builder: Builder, execution: Execution) -> Self {
         let (numbers, calls, changed) = Default::default();
-        let host = Arc::new(Recorder { execution, numbers, calls, changed });
-        let configuration = builder.set("max_log_bytes", "1MiB").build().unwrap();
-        Self { shard: Shard::start(configuration, host.clone()).unwrap(), host }
+        let host = Recorder { execution, numbers, calls, changed };
+        Self::new(&builder.set("max_log_bytes", "1MiB"), host)
     }
 
     /// Executes a transaction on partition 0, and waits until it is durable.

@@ -4,24 +4,21 @@ mod host;
 
 use std::time::Duration;
 
+use harness::shard::{wait_for_voters, Layout, NAMES, PARTITIONS};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::config::Builder;
 use mako_raft::shard::report::{Health, VoterProblem};
 use mako_raft::Execution::{self, BeforeSubmitWithPause, WithWatermark};
 
-use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, NAMES, PARTITIONS};
-use crate::harness::SOON;
+use super::fixture::{shut_down_all, start_voters};
 use host::Replica;
 
 /// `a` executes.
 fn start(builder: impl Fn(&str) -> Builder) -> [Replica; 3] {
-    let replicas = NAMES.map(|name| Replica::start(builder(name), WithWatermark));
-    replicas.iter().for_each(|replica| wait_for_voters(&replica.shard, &NAMES));
+    let replicas = start_voters(|name| Replica::start(builder(name), WithWatermark));
     replicas[0].host.calls_until("start");
     replicas
-}
-
-fn stop(replicas: &[Replica]) {
-    shut_down(replicas.iter().map(|replica| &replica.shard));
 }
 
 #[test]
@@ -46,7 +43,7 @@ fn a_promise_before_the_start_callback_does_not_acknowledge_a_lost_transaction()
     assert_eq!(a.shard.watermark(), 1, "the host still waits for transaction 2");
     a.host.hold(None);
     eventually(|| (a.shard.watermark() == 9).then_some(()).ok_or("it is not 9 yet"));
-    stop(replicas);
+    shut_down_all(replicas);
 }
 
 #[test]
@@ -60,7 +57,7 @@ fn a_host_whose_last_batch_is_refused_after_its_pause_has_timed_out_stays_stoppe
     a.host.hold(None);
     assert_eq!(a.host.calls_until("follower"), ["stop", "follower"]);
     assert!(!a.host.calls_until("load").contains(&"start"));
-    stop(replicas);
+    shut_down_all(replicas);
 }
 
 fn wait_until_healthy(replicas: &[Replica]) -> usize {
@@ -108,14 +105,13 @@ fn a_host_with_a_watermark_executes_only_once_every_voter_has_one() {
         (voter.reason.known() == Some(VoterProblem::NoWatermark)).then_some(()).ok_or(voter)
     });
     replicas[0].commit(4);
-    stop(&replicas);
+    shut_down_all(&replicas);
 }
 
 #[test]
 fn a_shutdown_resumes_a_paused_host_only_after_its_save_or_digest_has_returned() {
     for callback in ["digest", "save"] {
-        let builder =
-            Builder::new("a").member("a", &Layout::new().address(0)).set("drain_ms", "100");
+        let builder = Layout::new().alone().set("drain_ms", "100");
         let Replica { shard, host } = &Replica::start(builder, BeforeSubmitWithPause);
         host.calls_until("leader");
         host.hold(Some(callback));
@@ -149,5 +145,5 @@ fn a_sole_voter_reloads_although_its_learner_is_clean() {
     a.lose(2);
     assert!(a.host.calls_until("start").contains(&"load"));
     assert_eq!(*a.host.numbers.lock(), [1].into());
-    stop(replicas);
+    shut_down_all(replicas);
 }

@@ -11,6 +11,9 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use harness::process::{self, Process};
+use harness::shard::{shut_down, Layout, NAMES};
+use harness::SOON;
 use mako_raft::config::Builder;
 use mako_raft::storage::disk::survey::Survey;
 use mako_raft::Shard;
@@ -19,9 +22,6 @@ use rand::{Rng, SeedableRng};
 
 use super::host::{log, Journal, Options};
 use super::{database_file, first_segment, Replica};
-use crate::fixture::{shut_down, Layout, NAMES};
-use crate::harness::process::{self, Process};
-use crate::harness::SOON;
 
 const PARTITIONS: u32 = 3;
 /// Half of the logs are longer than this.

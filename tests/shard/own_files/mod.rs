@@ -8,11 +8,12 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use harness::SOON;
 use mako_raft::config::Builder;
 use mako_raft::{Error, Shard};
 
 use self::host::{Journal, Options};
-use crate::harness::SOON;
+use super::fixture::Running;
 
 /// The data directory of the replica `name` is `root/name`, and this file is beside it.
 fn database_file(root: &Path, name: &str) -> PathBuf {
@@ -36,10 +37,7 @@ fn first_segment(root: &Path, name: &str) -> u64 {
     segments(root, name).pop_first().unwrap_or(1)
 }
 
-struct Replica {
-    shard: Shard,
-    host: Arc<Journal>,
-}
+type Replica = Running<Journal>;
 
 impl Replica {
     fn start(builder: &Builder, file: &Path, options: Options) -> Result<Self, Error> {

@@ -1,15 +1,15 @@
 //! Restarts with files that are level with the Raft log, behind it, or ahead of it.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
-use mako_raft::config::Builder;
+use harness::copy;
+use harness::shard::{shut_down, wait_for_voters, Layout, NAMES, PARTITIONS};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::{Error, Host};
 
 use super::host::{log, Journal, Options};
 use super::{database_file, first_segment, Replica};
-use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, NAMES, PARTITIONS};
-use crate::harness::SOON;
 
 fn file(layout: &Layout, name: &str) -> PathBuf {
     database_file(layout.directory.path(), name)
@@ -20,10 +20,7 @@ fn start(layout: &Layout, name: &str, options: Options) -> Replica {
 }
 
 fn start_alone(layout: &Layout, options: Options) -> Result<Replica, Error> {
-    let builder = Builder::new("a")
-        .member("a", &layout.address(0))
-        .data_dir(layout.directory.path().join("a"))
-        .set("log_disk_bytes", "1MiB");
+    let builder = layout.alone().data_dir(layout.path("a")).set("log_disk_bytes", "1MiB");
     Replica::start(&builder, &file(layout, "a"), options)
 }
 
@@ -61,10 +58,6 @@ fn assert_equal(one: &Replica, other: &Replica) {
     }
 }
 
-fn copy(from: &Path, to: &Path) {
-    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
-}
-
 #[test]
 fn a_counter_that_is_restarted_at_100_stays_100_without_a_load() {
     for has_snapshots in [true, false] {
@@ -91,7 +84,7 @@ fn a_counter_that_is_restarted_at_100_stays_100_without_a_load() {
 fn files_without_their_data_directory_are_refused_at_every_start() {
     let layout = Layout::new();
     write(&start_alone(&layout, Options::default()).unwrap(), 0, 8);
-    std::fs::remove_dir_all(layout.directory.path().join("a")).unwrap();
+    std::fs::remove_dir_all(layout.path("a")).unwrap();
     for _ in 0..2 {
         let error = start_alone(&layout, Options::default()).err().unwrap().to_string();
         assert!(error.contains("through slot 1 of partition 0"), "{error}");
@@ -140,7 +133,7 @@ fn a_load_is_repeated_after_a_restart_only_if_a_partition_has_missed_it() {
 #[test]
 fn files_ahead_of_the_raft_log_continue_after_the_leaders_log_start() {
     let (layout, options) = (Layout::new(), Options { has_snapshots: false, ..Options::default() });
-    let [directory, older] = ["c", "older"].map(|name| layout.directory.path().join(name));
+    let [directory, older] = ["c", "older"].map(|name| layout.path(name));
     let [a, b, c] = start_three(&layout, options);
     // This entry carries the commit index of the earlier ones to the disk.
     write(&a, 0, 8);

@@ -4,10 +4,9 @@ use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
+use harness::wait::eventually;
 use mako_raft::{Execution, Host, Log, SaveMode};
 use parking_lot::Mutex;
-
-use crate::fixture::eventually;
 
 /// A list of words, all in partition 0.
 #[derive(Default)]

@@ -2,29 +2,27 @@
 
 mod host;
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use harness::shard::{wait_for_voters, Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
 use mako_raft::backup::{Reader, Summary};
 use mako_raft::config::Builder;
-use mako_raft::{Error, Execution, SaveMode, Shard};
+use mako_raft::{Error, Execution, SaveMode};
 use serde_json::Value;
 
-use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, NAMES};
-use crate::harness::SOON;
+use super::fixture::{shut_down_all, Running};
 use host::Words;
 
 const PAUSES: Execution = Execution::BeforeSubmitWithPause;
 
-struct Replica {
-    shard: Shard,
-    host: Arc<Words>,
-}
+type Replica = Running<Words>;
 
 impl Replica {
     fn start(builder: Builder, mode: SaveMode, execution: Execution) -> Self {
-        let host = Arc::new(Words { mode, execution, ..Words::default() });
-        Self { shard: Shard::start(builder.build().unwrap(), host.clone()).unwrap(), host }
+        let host = Words { mode, execution, ..Words::default() };
+        Self::new(&builder, host)
     }
 
     /// Returns an index at or after that of the log.
@@ -34,7 +32,7 @@ impl Replica {
     }
 
     fn read(&self) -> Vec<String> {
-        eventually(|| self.shard.read_barrier(SOON).wait());
+        self.catch_up();
         self.host.words.lock().clone()
     }
 
@@ -79,10 +77,6 @@ fn saver(replicas: &[Replica; 3]) -> usize {
     eventually(|| (1..3).find(|&at| replicas[at].host.has("save")).ok_or("no follower saves"))
 }
 
-fn stop(replicas: &[Replica]) {
-    shut_down(replicas.iter().map(|replica| &replica.shard));
-}
-
 #[test]
 fn a_follower_delivers_while_it_saves_and_another_replica_loads_the_result() {
     for mode in [SaveMode::Captured, SaveMode::LiveScan] {
@@ -103,7 +97,7 @@ fn a_follower_delivers_while_it_saves_and_another_replica_loads_the_result() {
         assert!(other.shard.submit(0, b"refused").is_err());
         other.host.wait_for("load");
         assert_eq!(other.read(), ["before", "during"]);
-        stop(&replicas);
+        shut_down_all(&replicas);
     }
 }
 
@@ -125,7 +119,7 @@ fn a_new_leader_is_announced_only_after_its_cancelled_scan_has_returned() {
     assert_eq!(*scanner.host.events.lock(), ["save", "cancelled", "returned", "leader"]);
     assert_eq!(scanner.read(), ["before", "during"]);
     assert_eq!(scanner.wait_for_status(|_| true)["snapshot"]["counters"]["saves"], 0);
-    stop(&replicas);
+    shut_down_all(&replicas);
 }
 
 #[test]
@@ -140,7 +134,7 @@ fn a_captured_point_is_still_written_while_its_host_leads() {
     replicas[at].host.finish_saves();
     assert_eq!(replicas[0].backup().holdings.snapshot.unwrap().bytes(), "before".len() as u64);
     assert_eq!(*replicas[at].host.events.lock(), ["save", "leader", "returned"]);
-    stop(&replicas);
+    shut_down_all(&replicas);
 }
 
 #[test]
@@ -157,13 +151,13 @@ fn a_load_waits_for_the_cancelled_scan() {
     drop(exit);
     scanner.host.wait_for("load");
     assert_eq!(*scanner.host.events.lock(), ["save", "cancelled", "returned", "load"]);
-    stop(&replicas);
+    shut_down_all(&replicas);
 }
 
 #[test]
 fn a_leader_stays_paused_until_its_scan_has_ended_even_in_a_shutdown() {
     let layout = Layout::new();
-    let builder = Builder::new("a").member("a", &layout.address(0));
+    let builder = layout.alone();
     let leader = Replica::start(builder, SaveMode::LiveScan, PAUSES);
     leader.host.wait_for("leader");
     leader.write("before");
@@ -181,7 +175,7 @@ fn a_leader_stays_paused_until_its_scan_has_ended_even_in_a_shutdown() {
 
 #[test]
 fn the_level_for_scans_is_raised_before_the_first_tick() {
-    let builder = Builder::new("a").member("a", &Layout::new().address(0));
+    let builder = Layout::new().alone();
     let builder =
         builder.set("tick_ms", "100").set("heartbeat_ms", "100").set("election_ms", "1000");
     let leader = Replica::start(builder, SaveMode::LiveScan, PAUSES);
@@ -202,7 +196,7 @@ fn below_level_7_a_scan_holds_delivery_and_needs_no_later_entries() {
     assert_eq!(holdings.complete_at().0, 0);
     assert_eq!(holdings.snapshot.unwrap().bytes(), "before".len() as u64);
     assert_eq!(scanner.read(), ["before", "during"]);
-    stop(&replicas);
+    shut_down_all(&replicas);
 }
 
 #[test]
@@ -234,5 +228,5 @@ fn a_replica_in_memory_keeps_the_entries_of_a_peers_scan_for_its_backup() {
     });
     let summary = summary(&bytes);
     assert_eq!((summary.holdings.complete_at().0, summary.last.0), (during, during));
-    stop(&replicas);
+    shut_down_all(&replicas);
 }

@@ -5,20 +5,18 @@
 //! for a while. In the end localhost alone had one more log of partition 0, and the beginning of a
 //! long one of partition 1.
 
-#[path = "../../../tests/harness/process.rs"]
-mod process;
-
 use std::io::{BufRead as _, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::path::Path;
+use std::process::{Output, Stdio};
 use std::sync::mpsc::{self, Receiver};
-use std::time::Duration;
 
+use harness::library::with_library;
+use harness::process::{self, Process};
+use harness::SOON;
 use mako_raft::helper::{self, CallbackRole, HelperError};
 
-use process::Process;
+use crate::replicas::{said, tool, Shard};
 
-const SOON: Duration = Duration::from_secs(30);
 /// Complete logs of each partition.
 const LOGS: [u64; 3] = [17, 12, 6];
 
@@ -33,52 +31,35 @@ fn log(partition: u32, slot: u64) -> Vec<u8> {
     text.into_iter().cycle().take(bytes).collect()
 }
 
-/// Copies of the directories, and the shard's files with a host of this test alone.
-struct Shard {
-    place: tempfile::TempDir,
+/// Copies of the directories, and the shard's file with a host of this test alone.
+fn grouped_shard() -> Shard {
+    let shard = Shard::new();
+    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/grouped"), shard.place.path());
+    let text = std::fs::read_to_string(shard.file()).unwrap().replace("127.41.3.1", &shard.host);
+    std::fs::write(shard.file(), text).unwrap();
+    // The directories still name the original hosts.
+    shard.set("grouping: partition, durability: os, moved_from: 332c0ba05aec010b");
+    shard
 }
 
-impl Shard {
-    fn new() -> Self {
-        let place = tempfile::tempdir().unwrap();
-        copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/grouped"), place.path());
-        let shard = place.path().join("shard.yml");
-        let pid = std::process::id();
-        let host = format!("127.{}.{}.2", 1 + (pid >> 8) % 250, pid % 256);
-        let text = std::fs::read_to_string(&shard).unwrap().replace("127.41.3.1", &host);
-        // The directories bear the hosts of then.
-        let raft = "raft: {grouping: partition, durability: os, moved_from: 332c0ba05aec010b}\n";
-        std::fs::write(&shard, text + raft).unwrap();
-        Self { place }
-    }
+/// As the operator starts the process.
+fn arguments(shard: &Shard, process: &str, data: &str) -> Vec<String> {
+    ["-f", &shard.file(), "-P", process, "-r", &shard.argument(data)].map(String::from).into()
+}
 
-    fn path(&self, name: &str) -> PathBuf {
-        self.place.path().join(name)
-    }
+fn convert(shard: &Shard, process: &str, options: &[&str]) -> Output {
+    let command =
+        tool().arg("convert").args(arguments(shard, process, process)).args(options).output();
+    command.unwrap()
+}
 
-    /// As the operator starts the process.
-    fn arguments(&self, process: &str, data: &str) -> Vec<String> {
-        let [shard, data] = ["shard.yml", data].map(|name| self.path(name).display().to_string());
-        ["-f", &shard, "-P", process, "-r", &data].map(String::from).into()
-    }
-
-    fn convert(&self, process: &str, options: &[&str]) -> Output {
-        let command = Command::new(env!("CARGO_BIN_EXE_mako-raft"))
-            .arg("convert")
-            .args(self.arguments(process, process))
-            .args(options)
-            .output();
-        command.unwrap()
-    }
-
-    /// What the operator carries from replica to replica.
-    fn words(&self) -> [String; 3] {
-        ["localhost", "p1", "p2"].map(|process| {
-            let output = self.convert(process, &[]);
-            assert_eq!(output.status.code(), Some(3), "{output:?}");
-            format!("--ends={}", String::from_utf8(output.stdout).unwrap().trim_end())
-        })
-    }
+/// What the operator carries from replica to replica.
+fn words(shard: &Shard) -> [String; 3] {
+    ["localhost", "p1", "p2"].map(|process| {
+        let output = convert(shard, process, &[]);
+        assert_eq!(output.status.code(), Some(3), "{output:?}");
+        format!("--ends={}", String::from_utf8(output.stdout).unwrap().trim_end())
+    })
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -95,8 +76,7 @@ fn copy(from: &Path, to: &Path) {
 
 /// What it said, with single blanks.
 fn text(output: &Output) -> String {
-    let said = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
-    said.concat().split_whitespace().collect::<Vec<_>>().join(" ")
+    said(output).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// A replica in a process of its own.
@@ -169,9 +149,9 @@ fn a_converted_replica_has_all_logs_and_the_others_get_them_from_it() {
     if let Some(arguments) = process::replica_arguments() {
         be_a_replica(&arguments);
     }
-    let shard = Shard::new();
-    let words = shard.words();
-    let converted = shard.convert("localhost", &words.each_ref().map(String::as_str));
+    let shard = grouped_shard();
+    let words = words(&shard);
+    let converted = convert(&shard, "localhost", &words.each_ref().map(String::as_str));
     assert!(converted.status.success(), "{converted:?}");
     let said = text(&converted);
     let kept = shard.path("localhost.before-conversion").canonicalize().unwrap();
@@ -183,20 +163,20 @@ fn a_converted_replica_has_all_logs_and_the_others_get_them_from_it() {
     let segment = shard.path("localhost/group-0/segment-0000000001.log");
     std::fs::File::options().write(true).open(segment).unwrap().set_len(64 << 10).unwrap();
     std::fs::remove_file(shard.path("localhost/group-0/SYNCED")).unwrap();
-    let first = Replica::start(&shard.arguments("localhost", "localhost"));
+    let first = Replica::start(&arguments(&shard, "localhost", "localhost"));
     first.expect_all("localhost");
     let others = ["p1", "p2"]
-        .map(|name| (name, Replica::start(&shard.arguments(name, &format!("{name}.empty")))));
+        .map(|name| (name, Replica::start(&arguments(&shard, name, &format!("{name}.empty")))));
     others.iter().for_each(|(name, replica)| replica.expect_all(name));
 }
 
 #[test]
 fn only_the_replica_with_the_longest_logs_is_converted() {
-    let shard = Shard::new();
-    let words = shard.words();
+    let shard = grouped_shard();
+    let words = words(&shard);
     let words = words.each_ref().map(String::as_str);
     let refused = |process: &str, options: &[&str], status: i32, part: &str| {
-        let output = shard.convert(process, options);
+        let output = convert(&shard, process, options);
         assert_eq!(output.status.code(), Some(status), "{output:?}");
         assert!(text(&output).contains(part), "{output:?}");
         assert!(shard.path(process).join("group-2/META").exists(), "it is as it was");
@@ -211,25 +191,25 @@ fn only_the_replica_with_the_longest_logs_is_converted() {
     );
     refused("localhost", &["--ends=0:4.15:e13dc77a94d6a197@p1"], 2, "p1 has different Raft groups");
     // The others are gone: what this one has is all that is left.
-    let alone = shard.convert("p2", &["--lost", "p1", "--lost=localhost"]);
+    let alone = convert(&shard, "p2", &["--lost", "p1", "--lost=localhost"]);
     assert!(alone.status.success(), "{alone:?}");
     assert!(text(&alone).contains(" 0 16 "), "{alone:?}");
 }
 
 #[test]
 fn an_interrupted_conversion_is_begun_anew_or_finished() {
-    let shard = Shard::new();
+    let shard = grouped_shard();
     let alone = ["--lost", "p1", "--lost", "p2"];
     // The first run was killed while it wrote.
     copy(&shard.path("p1/group-0"), &shard.path("localhost.converting/group-0"));
-    let output = shard.convert("localhost", &alone);
+    let output = convert(&shard, "localhost", &alone);
     assert!(output.status.success(), "{output:?}");
     // This one was killed after the directories had changed places.
     let [making, kept] =
         ["localhost.converting", "localhost.before-conversion"].map(|name| shard.path(name));
     std::fs::rename(&kept, &making).unwrap();
     for said in ["The former directory is", "Nothing to convert"] {
-        let output = shard.convert("localhost", &[]);
+        let output = convert(&shard, "localhost", &[]);
         assert!(output.status.success() && text(&output).contains(said), "{output:?}");
     }
     assert!(kept.join("group-2/META").exists() && !making.exists());
@@ -237,26 +217,28 @@ fn an_interrupted_conversion_is_begun_anew_or_finished() {
 
 #[test]
 fn the_new_directory_may_be_made_elsewhere_and_the_former_one_stays() {
-    let shard = Shard::new();
+    let shard = grouped_shard();
     let into = shard.path("new").display().to_string();
     let options = ["--lost", "p1", "--lost", "p2", "--into", &into];
-    let output = shard.convert("localhost", &options);
+    let output = convert(&shard, "localhost", &options);
     assert!(output.status.success(), "{output:?}");
     assert!(shard.path("new/group-0/META").exists());
     assert!(shard.path("localhost/group-2/META").exists());
-    let again = shard.convert("localhost", &options);
+    let again = convert(&shard, "localhost", &options);
     assert_eq!(again.status.code(), Some(1));
     assert!(text(&again).contains("the directory is not empty"), "{again:?}");
 }
 
 #[test]
 fn a_replica_that_meets_such_a_directory_names_the_command() {
-    let shard = Shard::new();
-    let arguments = [vec![String::new()], shard.arguments("p1", "p1")].concat();
-    let Err(HelperError::Io(line)) = helper::setup(&arguments) else {
-        panic!("it has several groups")
-    };
-    let names_both =
-        line.contains("`mako-raft convert`") && line.contains("docs/early-releases.md");
-    assert!(names_both, "{line}");
+    with_library(|| {
+        let shard = grouped_shard();
+        let arguments = [vec![String::new()], arguments(&shard, "p1", "p1")].concat();
+        let Err(HelperError::Io(line)) = helper::setup(&arguments) else {
+            panic!("it has several groups")
+        };
+        let names_both =
+            line.contains("`mako-raft convert`") && line.contains("docs/early-releases.md");
+        assert!(names_both, "{line}");
+    });
 }

@@ -1,22 +1,20 @@
 //! Damages each file of a stopped replica in turn, while only one other replica has the newest logs.
 
-#[path = "../../../tests/harness/address.rs"]
-mod address;
-
-use std::fmt::Debug;
+use std::fs;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
+use harness::shard::Layout;
+use harness::wait::eventually;
+use harness::{copy, SOON};
 use mako_raft::config::members::parse_address;
 use mako_raft::config::Builder;
 use mako_raft::shard::MemberChange;
 use mako_raft::{Error, Host, Log, Shard};
 
-const SOON: Duration = Duration::from_secs(30);
+use crate::replicas::tool;
+
 const LOGS: u8 = 60;
 /// The host ignores logs of this byte.
 const FILLER: u8 = u8::MAX;
@@ -42,52 +40,29 @@ impl Host for Numbers {
     }
 }
 
-fn eventually<T, E: Debug>(mut attempt: impl FnMut() -> Result<T, E>) -> T {
-    let deadline = Instant::now() + SOON;
-    loop {
-        match attempt() {
-            Ok(result) => return result,
-            Err(error) => assert!(Instant::now() < deadline, "{error:?}"),
-        }
-        thread::sleep(Duration::from_millis(5));
-    }
-}
-
 /// The shard begins with `a` and `b`, and `c` is added, so that each directory has a member table.
-struct Layout {
-    host: String,
-    place: tempfile::TempDir,
+struct Plan {
+    layout: Layout,
     reuses_segments: bool,
 }
 
 type Replica = (Shard, Arc<Numbers>);
 
-impl Layout {
-    fn data(&self, name: &str) -> PathBuf {
-        self.place.path().join(name)
-    }
-
-    fn address(&self, number: usize) -> String {
-        format!("{}:{}", self.host, 7001 + number)
-    }
-
+impl Plan {
     fn builder(&self, name: &str) -> Builder {
-        let builder = Builder::new(name).data_dir(self.data(name)).set("control_socket", "off");
+        let builder =
+            Builder::new(name).data_dir(self.layout.path(name)).set("control_socket", "off");
         builder.set("log_disk_bytes", if self.reuses_segments { "1 MiB" } else { "4 GiB" })
     }
 
     fn founder(&self, name: &str) -> Builder {
-        self.builder(name).member("a", &self.address(0)).member("b", &self.address(1))
+        self.builder(name).member("a", &self.layout.address(0)).member("b", &self.layout.address(1))
     }
 
     fn restore(&self, name: &str) {
-        fs::remove_dir_all(self.data(name)).unwrap();
-        copy(&self.data(name).with_extension("intact"), &self.data(name));
+        fs::remove_dir_all(self.layout.path(name)).unwrap();
+        copy(&self.layout.path(name).with_extension("intact"), &self.layout.path(name));
     }
-}
-
-fn copy(from: &Path, to: &Path) {
-    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
 }
 
 fn start(builder: &Builder) -> Result<Replica, String> {
@@ -103,11 +78,7 @@ fn without_the_founder(builder: Builder) -> Builder {
 }
 
 fn shut_down(replicas: &[Replica]) {
-    thread::scope(|scope| {
-        for (shard, _) in replicas {
-            scope.spawn(|| shard.shutdown().unwrap());
-        }
-    });
+    harness::shard::shut_down(replicas.iter().map(|(shard, _)| shard));
 }
 
 fn newest_segment(data: &Path) -> Option<PathBuf> {
@@ -140,22 +111,22 @@ fn own_length(data: &Path, file: &Path) -> usize {
 }
 
 /// Returns the configuration of `c`, which lacks the second half of the logs.
-fn prepare(layout: &Layout) -> Builder {
-    let holders = ["a", "b"].map(|name| start(&layout.founder(name)).unwrap());
+fn prepare(plan: &Plan) -> Builder {
+    let holders = ["a", "b"].map(|name| start(&plan.founder(name)).unwrap());
     let leader = &holders[0].0;
     let write =
         |number: u8| -> Result<_, Error> { leader.submit(0, &[number; 500])?.wait_timeout(SOON) };
-    let change = MemberChange::Add("c".into(), parse_address(&layout.address(2)).unwrap());
+    let change = MemberChange::Add("c".into(), parse_address(&plan.layout.address(2)).unwrap());
     eventually(|| leader.change_members(change.clone(), SOON));
-    let third = layout.builder("c").members(&leader.members());
+    let third = plan.builder("c").members(&leader.members());
     let behind = start(&third).unwrap();
     eventually(|| {
         leader.report().assessment.filter(|it| it.failure_tolerance == 1).ok_or("no third voter")
     });
-    if layout.reuses_segments {
+    if plan.reuses_segments {
         eventually(|| {
             leader.submit(0, &[FILLER; 100_000]).unwrap().wait_timeout(SOON).unwrap();
-            writes_over_old_records(&layout.data("b")).ok_or("no segment is reused")
+            writes_over_old_records(&plan.layout.path("b")).ok_or("no segment is reused")
         });
     }
     (0..LOGS / 2).for_each(|number| drop(write(number).unwrap()));
@@ -164,7 +135,7 @@ fn prepare(layout: &Layout) -> Builder {
     (LOGS / 2..LOGS).for_each(|number| drop(write(number).unwrap()));
     shut_down(&holders);
     for name in ["a", "b", "c"] {
-        copy(&layout.data(name), &layout.data(name).with_extension("intact"));
+        copy(&plan.layout.path(name), &plan.layout.path(name).with_extension("intact"));
     }
     third
 }
@@ -207,10 +178,9 @@ fn the_same_holds_with_reused_segments() {
 }
 
 fn damage_each_file(reuses_segments: bool) {
-    let (host, place) = (address::own_address(), tempfile::tempdir().unwrap());
-    let layout = Layout { host, place, reuses_segments };
-    let third = prepare(&layout);
-    let data = layout.data("b");
+    let plan = Plan { layout: Layout::new(), reuses_segments };
+    let third = prepare(&plan);
+    let data = plan.layout.path("b");
     let folders = [data.clone(), data.join("group-0")].map(|it| fs::read_dir(it).unwrap());
     let files = folders.into_iter().flatten().map(|entry| entry.unwrap().path());
     let files: Vec<PathBuf> = files.filter(|path| path.is_file()).collect();
@@ -222,15 +192,15 @@ fn damage_each_file(reuses_segments: bool) {
     let is_log =
         |file: &PathBuf| file.extension() == Some("log".as_ref()) || file.ends_with("SYNCED");
     for file in files.into_iter().filter(|file| !reuses_segments || is_log(file)) {
-        layout.restore("b");
+        plan.restore("b");
         let name = file.file_name().unwrap().to_str().unwrap();
         for (how, contents) in damages(&fs::read(&file).unwrap(), own_length(&data, &file)) {
             let case = format!("{name}, {how}");
-            layout.restore("b");
+            plan.restore("b");
             contents.map_or_else(|| fs::remove_file(&file), |it| fs::write(&file, it)).unwrap();
-            let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
+            let mut command = tool();
             let verified = command.args(["log", "verify"]).arg(&data).output().unwrap();
-            let started = start(&without_the_founder(layout.founder("b")));
+            let started = start(&without_the_founder(plan.founder("b")));
             // A replica starts without its damaged snapshot, and replaces it.
             let is_snapshot = name.to_lowercase().starts_with("state");
             assert!(
@@ -240,15 +210,15 @@ fn damage_each_file(reuses_segments: bool) {
             );
             // These two are a majority, and the other holder of the newest logs is still down.
             if let Ok(damaged) = started {
-                layout.restore("c");
+                plan.restore("c");
                 let majority = [damaged, start(&without_the_founder(third.clone())).unwrap()];
                 assert_has_all_logs(&majority, &case);
                 shut_down(&majority);
             }
         }
     }
-    layout.restore("c");
-    let rest = [third, layout.founder("a")].map(|builder| start(&builder).unwrap());
+    plan.restore("c");
+    let rest = [third, plan.founder("a")].map(|builder| start(&builder).unwrap());
     assert_has_all_logs(&rest, "without the damaged replica");
     shut_down(&rest);
 }

@@ -1,18 +1,12 @@
 //! A shard as its operator sees it with `mako-raft`, from the first look to the last survivor.
 
-mod backups;
-#[allow(dead_code, reason = "each test program uses a part of it")]
-mod replicas;
-mod without_files;
-
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::process::Command;
 use std::sync::mpsc;
 
-use replicas::{first_segment, said, Shard, PROCESSES};
+use crate::replicas::{self, first_segment, said, tool, Shard, PROCESSES};
 
 #[test]
 fn an_operator_sees_the_shard_moves_its_leader_and_rescues_its_last_survivor() {
@@ -81,11 +75,11 @@ fn a_log_is_looked_at_without_a_change_and_damage_is_named_with_its_place() {
     let shard = Shard::new();
     let [first, second, third] = PROCESSES.map(|process| shard.start(process));
     shard.until(0, &["status"], &[]);
-    let data = shard.data("p1").display().to_string();
+    let data = shard.path("p1").display().to_string();
     let live = shard.command(&["log", "verify", &data]);
     assert!(live.status.success() && said(&live).contains("its replica is running"), "{live:?}");
     drop((first, second, third));
-    let segment = first_segment(&shard.data("p1"));
+    let segment = first_segment(&shard.path("p1"));
     let before = std::fs::read(&segment).unwrap();
     let listed = shard.command(&["log", "list", &data]);
     assert!(said(&listed).contains("segment-0000000001.log      2097152 bytes"), "{listed:?}");
@@ -128,7 +122,7 @@ fn files_are_shown_as_they_are_understood_or_their_mistake_is_named() {
 #[test]
 fn config_check_warns_of_a_misspelled_environment_variable() {
     let shard = Shard::new();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
+    let mut command = tool();
     command.args(["config", "check", &shard.file()]).env("MAKO_RAFT_DATA_DIRR", "data");
     let text = said(&command.output().unwrap());
     assert!(text.contains("the closest match is MAKO_RAFT_DATA_DIR"), "{text}");
@@ -209,7 +203,7 @@ fn the_socket_is_found_from_another_environment_while_the_status_port_is_taken()
         TcpListener::bind(shard.page("p1").trim_start_matches("http:").trim_matches('/')).unwrap();
     let _running = shard.start("p1");
     shard.until(3, &["force-new-cluster", "-P", "p1"], &["Nothing has been changed."]);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
+    let mut command = tool();
     let output = command.args(["status", "-f", &shard.file()]).env_clear().output().unwrap();
     assert!(said(&output).contains("p1         unformed"), "{output:?}");
 }
@@ -219,7 +213,7 @@ fn a_closed_pipe_does_not_change_the_exit_status() {
     let shard = Shard::new();
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
+    let mut command = tool();
     command
         .args(["status", "-f", &shard.file()])
         .stdout(writer.try_clone().unwrap())

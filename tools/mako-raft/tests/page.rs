@@ -1,16 +1,15 @@
 //! The status page and the metrics of real shards in trouble. Needs chromedriver and Chromium.
 
-#[allow(dead_code, reason = "each test program uses a part of it")]
-mod replicas;
-
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use harness::SOON;
+
 use serde_json::{json, Value};
 
-use replicas::{Shard, PROCESSES, SOON};
+use crate::replicas::{self, Shard, PROCESSES};
 
 const DASHBOARD: &str = include_str!("../../grafana/mako-raft.json");
 const ALERTS: &str = include_str!("../../prometheus/alerts.yml");

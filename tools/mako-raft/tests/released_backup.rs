@@ -1,7 +1,5 @@
 //! Backups that a release has written can be verified and restored.
 
-#[path = "../../../tests/harness/address.rs"]
-mod address;
 #[path = "../../../tests/releases/data_ee264b32/history.rs"]
 mod history;
 #[path = "../../../tests/releases/data_3ac14c7c/history.rs"]
@@ -10,6 +8,7 @@ mod history_3ac14c7c;
 use std::path::Path;
 use std::process::Command;
 
+use harness::address;
 use history_3ac14c7c::{check_and_continue, cluster_builders, End, Recorded, CLUSTER, SINGLE};
 
 const BACKUP: &str =
@@ -66,6 +65,28 @@ fn the_backups_of_a_compressed_cluster_are_restored_as_one_cluster() {
     }
     let end = End { last: 404, highest: 404, slots: [202, 10], next_epoch: 3 };
     check_and_continue(CLUSTER, cluster_builders(root.path(), &host), end, |shards| {
+        assert!(shards.iter().all(|shard| shard.report().lineage().unwrap().generation == 2));
+    });
+}
+
+#[test]
+fn the_backup_of_a_cluster_is_restored_from_its_manifest() {
+    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases/data_9b1a0a26/backup");
+    let manifest = std::fs::read_to_string(format!("{backup}/epoch4.manifest")).unwrap();
+    assert!(manifest.contains("\"format\": 1,"), "{manifest}");
+    run(&["log", "verify", backup]);
+
+    let (root, host) = (tempfile::tempdir().unwrap(), address::own_address());
+    let builders = cluster_builders(root.path(), &host);
+    let path = |name: &str| root.path().join(name).display().to_string();
+    let settings = path("settings.yml");
+    std::fs::write(&settings, "raft: {cluster: cluster.yml}").unwrap();
+    for Recorded { name, .. } in CLUSTER {
+        let file = path(&format!("{name}.yml"));
+        run(&["restore", "-f", &file, "-f", &settings, "-P", "a", "-r", &path(name), backup]);
+    }
+    let end = End { last: 404, highest: 404, slots: [202, 10], next_epoch: 4 };
+    check_and_continue(CLUSTER, builders, end, |shards| {
         assert!(shards.iter().all(|shard| shard.report().lineage().unwrap().generation == 2));
     });
 }

@@ -1,16 +1,13 @@
 //! `mako-raft snapshot` and `check`, and what `status` and `log verify` say about their subjects.
 
-#[allow(dead_code, reason = "each test program uses a part of it")]
-mod replicas;
-
 use std::fs::File;
 use std::path::PathBuf;
-use std::time::Instant;
 
+use harness::wait::eventually;
 use mako_raft::shard::report::Report;
 
-use replicas::database::{SAVE_FAILURE, SAVE_LOCK};
-use replicas::{said, Replica, Shard, PROCESSES, SOON};
+use crate::replicas::database::{SAVE_FAILURE, SAVE_LOCK};
+use crate::replicas::{self, Replica, Shard, PROCESSES};
 
 fn running_shard() -> (Shard, [Replica; 3]) {
     replicas::be_one_if_told();
@@ -21,16 +18,9 @@ fn running_shard() -> (Shard, [Replica; 3]) {
     (shard, running)
 }
 
-/// Runs the command once, and checks its exit status and output.
-#[track_caller]
-fn expect(shard: &Shard, status: i32, words: &[&str], part: &str) {
-    let output = shard.command(words);
-    assert!(output.status.code() == Some(status) && said(&output).contains(part), "{output:?}");
-}
-
 #[track_caller]
 fn snapshot(shard: &Shard, status: i32, options: &[&str], part: &str) {
-    expect(shard, status, &[&["snapshot", "-f", &shard.file()], options].concat(), part);
+    shard.expect(status, &[&["snapshot", "-f", &shard.file()], options].concat(), part);
 }
 
 /// Waits until the host of `process` has noticed that it leads.
@@ -39,20 +29,16 @@ fn wait_for_submission(shard: &Shard, process: &str) {
 }
 
 fn wait_for_status(shard: &Shard, process: &str, holds: impl Fn(&Report) -> bool) {
-    let deadline = Instant::now() + SOON;
-    loop {
+    eventually(|| {
         let output = shard.command(&["status", "--json", "-f", &shard.file()]);
         let answers: Vec<Report> = serde_json::from_slice(&output.stdout).unwrap();
-        let answer = answers.iter().find(|answer| answer.process == process).unwrap();
-        if holds(answer) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{answer:?}");
-    }
+        let answer = answers.into_iter().find(|answer| answer.process == process).unwrap();
+        holds(&answer).then_some(()).ok_or(answer)
+    });
 }
 
 fn snapshot_part(shard: &Shard, process: &str) -> PathBuf {
-    let files = std::fs::read_dir(shard.data(process).join("group-0")).unwrap();
+    let files = std::fs::read_dir(shard.path(process).join("group-0")).unwrap();
     let parts = files.flatten().filter(|it| it.file_name().to_string_lossy().starts_with("state-"));
     parts.max_by_key(|part| part.metadata().unwrap().len()).expect("a snapshot file").path()
 }
@@ -62,9 +48,9 @@ fn a_requested_snapshot_is_stored_and_log_verify_names_its_damaged_file() {
     let (shard, running) = running_shard();
     snapshot(&shard, 0, &["--timeout", "30"], "localhost has stored a snapshot through entry ");
     shard.until(0, &["status"], &["speculative  100.0 kB, "]);
-    let data = shard.data("localhost").display().to_string();
+    let data = shard.path("localhost").display().to_string();
     let verify = ["log", "verify", &data];
-    expect(&shard, 0, &verify, "snapshot through entry ");
+    shard.expect(0, &verify, "snapshot through entry ");
     drop(running);
 
     let part = snapshot_part(&shard, "localhost");
@@ -75,10 +61,10 @@ fn a_requested_snapshot_is_stored_and_log_verify_names_its_damaged_file() {
     zeroed[..512].fill(0);
     for damaged in [&flipped[..], &zeroed[..], &intact[..50_000]] {
         std::fs::write(&part, damaged).unwrap();
-        expect(&shard, 1, &verify, name);
+        shard.expect(1, &verify, name);
     }
     std::fs::remove_file(&part).unwrap();
-    expect(&shard, 1, &verify, name);
+    shard.expect(1, &verify, name);
 }
 
 #[test]
@@ -124,14 +110,14 @@ fn diverged_replicas_are_reported_and_a_database_is_adopted_once_no_source_is_le
     drop(second);
     let _second = shard.start("p1");
     shard.until(0, &["status", "--json"], &[r#""loads":1"#]);
-    let data = shard.data("p2").display().to_string();
-    expect(&shard, 0, &["log", "show", &data, "--count", "100000"], "is adopted");
+    let data = shard.path("p2").display().to_string();
+    shard.expect(0, &["log", "show", &data, "--count", "100000"], "is adopted");
 
-    expect(&shard, 0, &["log", "verify", &data], "intact");
-    let [backup, restored] = ["backup", "restored"].map(|it| shard.data(it).display().to_string());
+    shard.expect(0, &["log", "verify", &data], "intact");
+    let [backup, restored] = ["backup", "restored"].map(|it| shard.path(it).display().to_string());
     shard.once(0, &["backup", "-P", "p2", "-o", &backup], &["a snapshot of 100.0 kB"]);
     shard.once(0, &["restore", "-P", "p2", "-r", &restored, &backup], &[]);
-    expect(&shard, 0, &["log", "verify", &restored], "intact");
+    shard.expect(0, &["log", "verify", &restored], "intact");
 }
 
 #[test]
@@ -160,9 +146,9 @@ fn check_exits_with_0_only_if_all_voters_agree_and_status_reports_a_difference()
     snapshot(&shard, 3, &["--adopt", "-P", "localhost"], "repeat the command with --yes");
     snapshot(&shard, 0, &["--adopt", "-P", "localhost", "--yes"], "Its database is adopted.");
     shard.until(0, &["status"], &[]);
-    let [data, backup] = ["localhost", "backup"].map(|it| shard.data(it).display().to_string());
-    expect(&shard, 0, &["log", "verify", &data], "intact");
-    expect(&shard, 0, &["log", "show", &data], "the digests differ at entry");
+    let [data, backup] = ["localhost", "backup"].map(|it| shard.path(it).display().to_string());
+    shard.expect(0, &["log", "verify", &data], "intact");
+    shard.expect(0, &["log", "show", &data], "the digests differ at entry");
     shard.once(0, &["backup", "-o", &backup], &["a snapshot of 100.0 kB"]);
 
     shard.set_digest("p1", 0xc);
@@ -201,8 +187,8 @@ fn arguments_are_checked_and_documented() {
     snapshot(&shard, 2, &["-P", "p1", "--yes"], "--adopt");
     snapshot(&shard, 2, &["-P", "p4"], "expected one of localhost, p1, p2");
     snapshot(&shard, 1, &[], "Run this on a replica's machine");
-    expect(&shard, 0, &["generate", "man"], "RAFT SNAPSHOT");
+    shard.expect(0, &["generate", "man"], "RAFT SNAPSHOT");
     for shell in ["bash", "fish", "zsh"] {
-        expect(&shard, 0, &["generate", "completions", shell], "adopt");
+        shard.expect(0, &["generate", "completions", shell], "adopt");
     }
 }

@@ -5,20 +5,12 @@ mod slow_pipe;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
-use crate::replicas::{self, first_segment, process, said, Replica, Shard, PROCESSES, SOON};
+use harness::process;
+use harness::wait::wait_until;
 
-fn path(shard: &Shard, name: &str) -> String {
-    shard.data(name).display().to_string()
-}
-
-/// Runs a command that does not take the shard's file, and checks its exit status and output.
-#[track_caller]
-fn expect(shard: &Shard, status: i32, words: &[&str], part: &str) {
-    let output = shard.command(words);
-    assert!(output.status.code() == Some(status) && said(&output).contains(part), "{output:?}");
-}
+use crate::replicas::{self, first_segment, Replica, Shard, PROCESSES};
 
 #[test]
 fn a_restore_uses_the_segment_size_of_the_replica() {
@@ -26,11 +18,11 @@ fn a_restore_uses_the_segment_size_of_the_replica() {
     let shard = Shard::new();
     shard.set("log_disk_bytes: 16 MiB");
     let _running = PROCESSES.map(|process| shard.start(process));
-    let backup = path(&shard, "backup");
+    let backup = shard.argument("backup");
     shard.until(0, &["backup", "-P", "p1", "-o", &backup], &[]);
-    shard.once(0, &["restore", "-P", "p1", "-r", &path(&shard, "restored"), &backup], &[]);
-    expect(&shard, 0, &["log", "verify", &path(&shard, "restored")], "closed cleanly");
-    let segment_bytes = |name| fs::metadata(first_segment(&shard.data(name))).unwrap().len();
+    shard.once(0, &["restore", "-P", "p1", "-r", &shard.argument("restored"), &backup], &[]);
+    shard.expect(0, &["log", "verify", &shard.argument("restored")], "closed cleanly");
+    let segment_bytes = |name| fs::metadata(first_segment(&shard.path(name))).unwrap().len();
     assert_eq!(segment_bytes("restored"), segment_bytes("p1"));
 }
 
@@ -39,8 +31,8 @@ fn a_backup_into_a_directory_that_cannot_be_listed_succeeds() {
     replicas::be_one_if_told();
     let shard = Shard::new();
     let _running = PROCESSES.map(|process| shard.start(process));
-    shard.until(0, &["backup", "-P", "p1", "-o", &path(&shard, "first")], &[]);
-    let (directory, backup) = (path(&shard, "drop-box"), path(&shard, "drop-box/backup"));
+    shard.until(0, &["backup", "-P", "p1", "-o", &shard.argument("first")], &[]);
+    let (directory, backup) = (shard.argument("drop-box"), shard.argument("drop-box/backup"));
     let set_mode =
         |mode| fs::set_permissions(&directory, fs::Permissions::from_mode(mode)).unwrap();
     fs::create_dir(&directory).unwrap();
@@ -53,23 +45,14 @@ fn a_backup_into_a_directory_that_cannot_be_listed_succeeds() {
         env!("CARGO_BIN_EXE_mako-raft"),
         "backup",
         "-r",
-        &path(&shard, "p1"),
+        &shard.argument("p1"),
         "-o",
         &backup,
     ]);
     let output = command.output().unwrap();
     set_mode(0o700);
     assert!(output.status.success(), "{output:?}");
-    expect(&shard, 0, &["log", "verify", &backup], "intact");
-}
-
-#[track_caller]
-fn wait_until(mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + SOON;
-    while !holds() {
-        assert!(Instant::now() < deadline, "the condition did not become true");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    shard.expect(0, &["log", "verify", &backup], "intact");
 }
 
 /// Returns when `removed` has saved the member table that completes its removal.
@@ -80,7 +63,7 @@ fn shard_without(removed: &str) -> (Shard, [Replica; 3]) {
     let running = PROCESSES.map(|process| shard.start(process));
     shard.once(0, &["status", "--wait", "30"], &[]);
     shard.until(0, &["member", "remove", removed], &[]);
-    let files = [path(&shard, removed) + "/members.yml"];
+    let files = [shard.argument(removed) + "/members.yml"];
     wait_until(|| {
         let saved = mako_raft::config::load_shard(&files, &|_| None);
         saved.is_ok_and(|saved| saved.topology.member_table().named(removed).is_none())
@@ -91,15 +74,15 @@ fn shard_without(removed: &str) -> (Shard, [Replica; 3]) {
 #[test]
 fn a_removed_replica_is_not_backed_up_whether_it_runs_or_not() {
     let (shard, running) = shard_without("localhost");
-    let backup = path(&shard, "backup");
+    let backup = shard.argument("backup");
     shard.once(1, &["backup", "-P", "localhost", "-o", &backup], &["localhost was removed"]);
-    shard.once(0, &["backup", "-o", &path(&shard, "of-any-member")], &["Wrote a backup"]);
+    shard.once(0, &["backup", "-o", &shard.argument("of-any-member")], &["Wrote a backup"]);
     drop(running);
-    expect(&shard, 1, &["backup", "-r", &path(&shard, "localhost"), "-o", &backup], "was removed");
-    expect(&shard, 0, &["backup", "-r", &path(&shard, "p1"), "-o", &backup], "Wrote a backup");
+    shard.expect(1, &["backup", "-r", &shard.argument("localhost"), "-o", &backup], "was removed");
+    shard.expect(0, &["backup", "-r", &shard.argument("p1"), "-o", &backup], "Wrote a backup");
 
-    fs::write(shard.data("p1").join("members.yml"), "damaged").unwrap();
-    expect(&shard, 0, &["backup", "-r", &path(&shard, "p1"), "-o", "-"], "warning: cannot tell");
+    fs::write(shard.path("p1").join("members.yml"), "damaged").unwrap();
+    shard.expect(0, &["backup", "-r", &shard.argument("p1"), "-o", "-"], "warning: cannot tell");
 }
 
 #[test]
@@ -110,9 +93,9 @@ fn a_backup_of_a_stopped_replica_gives_the_age_of_its_log() {
     let running = PROCESSES.map(|process| shard.start(process));
     shard.until(0, &["backup", "-P", "p1", "-o", "-"], &[]);
     drop(running);
-    let segment = fs::File::open(first_segment(&shard.data("p1"))).unwrap();
+    let segment = fs::File::open(first_segment(&shard.path("p1"))).unwrap();
     segment.set_modified(SystemTime::now() - Duration::from_secs(5 * 3600)).unwrap();
-    expect(&shard, 0, &["backup", "-r", &path(&shard, "p1"), "-o", "-"], "last modified 5 h");
+    shard.expect(0, &["backup", "-r", &shard.argument("p1"), "-o", "-"], "last modified 5 h");
 }
 
 #[test]
@@ -124,14 +107,14 @@ fn a_name_that_is_added_again_is_told_to_start_without_its_old_directory() {
     let address = original.named("p2").unwrap().address.to_string();
     shard.until(0, &["member", "add", "p2", &address, "-o", &file], &[]);
 
-    let mut command = process::replica(&["-f", &file, "-P", "p2", "-r", &path(&shard, "p2")]);
+    let mut command = process::replica(&["-f", &file, "-P", "p2", "-r", &shard.argument("p2")]);
     command.env("XDG_RUNTIME_DIR", shard.place.path());
     let mut refused = Replica::spawn(command.stdout(Stdio::null()).stderr(Stdio::piped()));
     wait_until(|| refused.try_wait().unwrap().is_some());
     let error = std::io::read_to_string(refused.stderr.take().unwrap()).unwrap();
     assert!(error.contains("was removed") && error.contains("start p2 with an empty"), "{error}");
 
-    fs::remove_dir_all(shard.data("p2")).unwrap();
+    fs::remove_dir_all(shard.path("p2")).unwrap();
     let _third = shard.start("p2");
     shard.until(0, &["status"], &["p2         follower"]);
 }

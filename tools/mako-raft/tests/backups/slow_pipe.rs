@@ -5,11 +5,12 @@ use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 use std::sync::{mpsc, Arc};
 
+use harness::wait::wait_until;
+use harness::{process, SOON};
 use mako_raft::helper::{self, CallbackRole};
 
-use super::{expect, path, wait_until};
 use crate::replicas::database::Database;
-use crate::replicas::{process, Replica, Shard, SOON};
+use crate::replicas::{tool, Replica, Shard};
 
 /// In a child process: commits as many MiB as each byte on standard input says, and echoes the byte.
 fn host_if_told(has_snapshots: bool) {
@@ -62,15 +63,15 @@ fn back_up_during_compaction(settings: &str, has_snapshots: bool, contents: &str
     commit(&mut running[0], 3);
 
     let words = ["backup", "-f", &file, "-P", "localhost", "-o", "-"];
-    let mut backup = start(Command::new(env!("CARGO_BIN_EXE_mako-raft")).args(words));
+    let mut backup = start(tool().args(words));
     let (mut pipe, mut bytes) = (backup.stdout.take().unwrap(), vec![0]);
     pipe.read_exact(&mut bytes).unwrap();
     commit(&mut running[0], 16);
     pipe.read_to_end(&mut bytes).unwrap();
     let report = std::io::read_to_string(backup.stderr.take().unwrap()).unwrap();
     assert!(backup.wait().unwrap().success(), "{report}");
-    fs::write(shard.data("backup"), bytes).unwrap();
-    expect(&shard, 0, &["log", "verify", &path(&shard, "backup")], contents);
+    fs::write(shard.path("backup"), bytes).unwrap();
+    shard.expect(0, &["log", "verify", &shard.argument("backup")], contents);
 }
 
 #[test]

@@ -1,21 +1,20 @@
-//! Three replicas of a shard, each in a process of its own: this test program, started again.
+//! A shard of real processes, and the command. Each replica is this test program, started again.
 
-#[path = "../../../../tests/harness/address.rs"]
-pub mod address;
 pub mod database;
-#[path = "../../../../tests/harness/process.rs"]
-pub mod process;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use harness::address::own_address;
+use harness::process;
+use harness::wait::eventually;
 use mako_raft::helper::{self, CallbackRole};
 
-pub use process::Process as Replica;
+pub use harness::process::Process as Replica;
 
-pub const SOON: Duration = Duration::from_secs(30);
+const FILE: &str = "shard.yml";
 /// The shard's directory, if the replica is to register snapshot callbacks.
 const DATABASE: &str = "MAKO_RAFT_TEST_DATABASE";
 /// A file. While it exists, the replica's log callbacks do not return.
@@ -24,35 +23,37 @@ const HANG: &str = "MAKO_RAFT_TEST_HANG";
 const DIGEST: &str = "MAKO_RAFT_TEST_DIGEST";
 /// In the order of the files.
 pub const PROCESSES: [&str; 3] = ["localhost", "p1", "p2"];
+/// The same for a shard that has grown.
+pub const GROWN: [&str; 5] = ["localhost", "p1", "p2", "p3", "p4"];
 
 /// The files of a shard with two partitions, and a place for its data and its control sockets.
 pub struct Shard {
     pub place: tempfile::TempDir,
-    host: String,
+    pub host: String,
     has_snapshots: bool,
 }
 
 impl Shard {
     pub fn new() -> Self {
         let place = tempfile::tempdir().unwrap();
-        let host = address::own_address();
-        let row = |first: u16| {
-            let site = |at: u16| format!("\"s{}{first}:{}\"", at + 1, 22_000 + 100 * at + first);
-            format!("    - [{}]\n", [0, 1, 2].map(site).join(", "))
-        };
-        let process = |at: usize| {
-            let name = PROCESSES[at];
-            format!("  s{}1: {name}\n  s{}2: {name}\n", at + 1, at + 1)
-        };
-        let hosts = PROCESSES.map(|name| format!("  {name}: {host}\n")).concat();
-        let text = format!(
-            "site:\n  server:\n{}{}process:\n{}host:\n{hosts}mode: {{ab: raft}}\n",
-            row(1),
-            row(2),
-            [0, 1, 2].map(process).concat()
-        );
-        std::fs::write(place.path().join("shard.yml"), text).unwrap();
-        Self { place, host, has_snapshots: false }
+        let shard = Self { place, host: own_address(), has_snapshots: false };
+        shard.write(FILE, &[shard.host.as_str(); 3], "");
+        shard
+    }
+
+    /// Writes a configuration file that has one process on each of `hosts` and ends with `more`.
+    pub fn write(&self, file: &str, hosts: &[&str], more: &str) {
+        let [mut rows, mut processes, mut addresses] = [const { String::new() }; 3];
+        for row in 1..=2 {
+            let site = |at: usize| format!("\"s{}{row}:{}\"", at + 1, 22_000 + 100 * at + row);
+            rows += &format!("    - [{}]\n", Vec::from_iter((0..hosts.len()).map(site)).join(", "));
+        }
+        for ((name, host), number) in GROWN.iter().zip(hosts).zip(1..) {
+            processes += &format!("  s{number}1: {name}\n  s{number}2: {name}\n");
+            addresses += &format!("  {name}: {host}\n");
+        }
+        let text = format!("site:\n  server:\n{rows}process:\n{processes}host:\n{addresses}");
+        std::fs::write(self.path(file), text + "mode: {ab: raft}\n" + more).unwrap();
     }
 
     /// Its hosts register snapshot callbacks and declare nothing about stepping down.
@@ -61,7 +62,12 @@ impl Shard {
     }
 
     pub fn file(&self) -> String {
-        self.place.path().join("shard.yml").display().to_string()
+        self.argument(FILE)
+    }
+
+    /// [`Self::path`] for a command line.
+    pub fn argument(&self, name: &str) -> String {
+        self.path(name).display().to_string()
     }
 
     /// Appends a `raft` section with these settings to the shard's file.
@@ -76,8 +82,9 @@ impl Shard {
         format!("http://{}:{}/", self.host, 32_001 + 100 * at)
     }
 
-    pub fn data(&self, process: &str) -> PathBuf {
-        self.place.path().join(process)
+    /// A file of the test, or the data directory of the process with this name.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.place.path().join(name)
     }
 
     /// While this file exists, the log callbacks of `process` do not return.
@@ -87,48 +94,70 @@ impl Shard {
 
     /// Sets the digest that `process` reports. If it has one at its start, it submits no logs.
     pub fn set_digest(&self, process: &str, digest: u64) {
-        std::fs::write(self.data(process).with_extension("digest"), digest.to_string()).unwrap();
+        std::fs::write(self.path(process).with_extension("digest"), digest.to_string()).unwrap();
     }
 
-    /// Its log is on disk.
+    /// The command that starts `process` from `file`, with its log on disk.
+    pub fn replica(&self, process: &str, file: &str) -> Command {
+        let [file, data] = [file, process].map(|name| self.argument(name));
+        let mut command = process::replica(&["-b", "-f", &file, "-P", process, "-r", &data]);
+        command.env("XDG_RUNTIME_DIR", self.place.path()).stdout(Stdio::null());
+        command
+    }
+
+    /// Starts the host of [`be_one_if_told`].
     pub fn start(&self, process: &str) -> Replica {
-        let data = self.data(process).display().to_string();
         Replica::spawn(
-            process::replica(&["-b", "-f", &self.file(), "-P", process, "-r", &data])
+            self.replica(process, FILE)
                 .envs(self.has_snapshots.then_some((DATABASE, self.place.path())))
                 .env(HANG, self.hang_file(process))
-                .env(DIGEST, self.data(process).with_extension("digest"))
-                .env("XDG_RUNTIME_DIR", self.place.path())
-                .stdout(Stdio::null()),
+                .env(DIGEST, self.path(process).with_extension("digest")),
         )
+    }
+
+    fn tool(&self, words: &[&str]) -> Command {
+        let mut command = tool();
+        command.args(words).env("XDG_RUNTIME_DIR", self.place.path());
+        command
     }
 
     /// The command, as the operator gives it.
     pub fn command(&self, words: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
-        command.args(words).env("XDG_RUNTIME_DIR", self.place.path()).output().unwrap()
+        self.tool(words).output().unwrap()
+    }
+
+    /// Runs it once. It must end with `status` and say `part`.
+    #[track_caller]
+    pub fn expect(&self, status: i32, words: &[&str], part: &str) {
+        outcome(&mut self.tool(words), status, &[part]).unwrap();
     }
 
     /// Runs it once with the shard's file. It must end with `status` and say all `parts`.
     #[track_caller]
     pub fn once(&self, status: i32, words: &[&str], parts: &[&str]) {
-        let output = self.command(&[words, &["-f", &self.file()]].concat());
-        let says_all = parts.iter().all(|part| said(&output).contains(part));
-        assert!(output.status.code() == Some(status) && says_all, "{words:?}: {output:?}");
+        outcome(self.tool(words).args(["-f", &self.file()]), status, parts).unwrap();
     }
 
-    /// The same with the shard's file, until it ends with `status` and says all `parts`.
+    /// Repeats it with the shard's file until it ends with `status` and says all `parts`.
+    #[track_caller]
     pub fn until(&self, status: i32, words: &[&str], parts: &[&str]) {
-        let deadline = Instant::now() + SOON;
-        loop {
-            let output = self.command(&[words, &["-f", &self.file()]].concat());
-            let text = said(&output);
-            if output.status.code() == Some(status) && parts.iter().all(|part| text.contains(part))
-            {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{words:?}: {output:?}");
-        }
+        eventually(|| outcome(self.tool(words).args(["-f", &self.file()]), status, parts));
+    }
+}
+
+/// The `mako-raft` command, without arguments.
+pub fn tool() -> Command {
+    Command::new(env!("CARGO_BIN_EXE_mako-raft"))
+}
+
+/// Runs `command`. Returns its line and output unless it ends with `status` and says all `parts`.
+pub fn outcome(command: &mut Command, status: i32, parts: &[&str]) -> Result<(), (String, Output)> {
+    let output = command.output().unwrap();
+    let text = said(&output);
+    if output.status.code() == Some(status) && parts.iter().all(|part| text.contains(part)) {
+        Ok(())
+    } else {
+        Err((format!("{command:?}"), output))
     }
 }
 

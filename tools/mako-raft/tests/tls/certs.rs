@@ -4,9 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::openssl::{authority, run};
+use super::openssl::{authority, run};
+use super::{check, path, shard};
 use crate::replicas::{said, Shard};
-use crate::{check, path, shard};
 
 #[test]
 fn one_command_and_the_lines_that_it_prints_secure_a_shard() {

@@ -2,9 +2,11 @@
 
 use std::fs;
 
-use crate::openssl::{authority, issue, run, P256};
+use harness::library::with_library;
+
+use super::openssl::{authority, issue, run, P256};
+use super::{check, path, shard};
 use crate::replicas::Shard;
-use crate::{check, path, shard};
 
 const P1: (&str, &str) = ("p1", "ca");
 const SAN: &str = "subjectAltName=DNS:p1";
@@ -208,10 +210,13 @@ fn the_check_covers_the_files_that_are_on_this_machine() {
 
 #[test]
 fn setup_fails_with_the_same_message() {
-    let shard = shard_with_p1();
-    run(&shard, "cp ca.key p1.key");
-    let error = mako_raft::helper::setup(&["", "-f", &shard.file(), "-P", "p1"].map(String::from));
-    assert_eq!(format!("{}\n", error.unwrap_err()), check(&shard, &[]).unwrap_err());
+    with_library(|| {
+        let shard = shard_with_p1();
+        run(&shard, "cp ca.key p1.key");
+        let error =
+            mako_raft::helper::setup(&["", "-f", &shard.file(), "-P", "p1"].map(String::from));
+        assert_eq!(format!("{}\n", error.unwrap_err()), check(&shard, &[]).unwrap_err());
+    });
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::path;
+use super::path;
 use crate::replicas::{said, Shard};
 
 pub const P256: &str = "genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out $key";

@@ -2,9 +2,9 @@
 
 use std::fs;
 
+use super::running::client;
+use super::{check, path, shard};
 use crate::replicas::{self, Shard, PROCESSES};
-use crate::running::client;
-use crate::{check, path, shard};
 
 /// The HTTP status of a harmless command to p1 with this certificate, or 000 if TLS has refused it.
 fn post(shard: &Shard, scheme: &str, certificate: Option<&str>) -> String {

@@ -2,9 +2,9 @@
 
 use std::process::{Command, Stdio};
 
-use crate::openssl::{authority, issue, run, P256};
+use super::openssl::{authority, issue, run, P256};
+use super::{path, shard};
 use crate::replicas::{self, said, Shard, PROCESSES};
-use crate::{path, shard};
 
 /// Whether it succeeded, and its output.
 pub fn client(shard: &Shard, line: &str) -> (bool, String) {

@@ -5,10 +5,11 @@ use std::fs;
 use std::io::{self, Read, Write};
 use std::sync::{mpsc, Arc, Mutex};
 
+use harness::shard::{start_shard, Layout};
+use harness::SOON;
 use mako_raft::{Execution, ExecutionStart, Host, Log, Shard};
 
-use super::Machine;
-use crate::replicas::SOON;
+use super::{member, until};
 
 /// A log is one transaction, and its only byte is its timestamp.
 struct Transactions {
@@ -53,23 +54,23 @@ struct Replica {
 }
 
 impl Replica {
-    fn start(machine: &Machine, me: &str, members: &[&str]) -> Self {
+    fn start(layout: &Layout, me: &str, members: &[&str]) -> Self {
         let (sender, starts) = mpsc::channel();
         let host = Arc::new(Transactions { kept: Mutex::default(), starts: sender });
-        let builder = machine.builder(me, members).partitions(2).data_dir(machine.path(me));
+        let builder = member(layout, me, members).partitions(2).data_dir(layout.path(me));
         let builder = builder.set("drain_ms", if members.len() > 1 { "0" } else { "30000" });
-        Self { shard: Shard::start(builder.build().unwrap(), host.clone()).unwrap(), host, starts }
+        Self { shard: start_shard(&builder, host.clone()), host, starts }
     }
 
     /// Restores the backup with this name as a shard of one.
-    fn restore(machine: &Machine, name: &str) -> Self {
-        let backup = fs::read(machine.path(&format!("{name}.backup"))).unwrap();
+    fn restore(layout: &Layout, name: &str) -> Self {
+        let backup = fs::read(layout.path(&format!("{name}.backup"))).unwrap();
         assert!(backup.starts_with(b"mako-raft backup 2\n"));
         let shard = format!("--member {name}=HOST:7001 --partitions 2 -P {name}");
-        machine.until(0, &format!("restore {shard} -r {name} {name}.backup"), "Restored");
-        let meta = fs::read_to_string(machine.path(&format!("{name}/group-0/META"))).unwrap();
+        until(layout, 0, &format!("restore {shard} -r {name} {name}.backup"), "Restored");
+        let meta = fs::read_to_string(layout.path(&format!("{name}/group-0/META"))).unwrap();
         assert!(meta.contains("format 4"), "{meta}");
-        Self::start(machine, name, &[name])
+        Self::start(layout, name, &[name])
     }
 
     /// The timestamp above which the host may execute, and what it has by then.
@@ -89,52 +90,52 @@ impl Replica {
 }
 
 /// Waits until the directory `name` has committed `timestamp` as its last entry.
-fn wait_for_commit(machine: &Machine, name: &str, timestamp: u8) {
-    machine.until(0, &format!("log show {name}"), &format!("up to timestamp {timestamp}\n"));
+fn wait_for_commit(layout: &Layout, name: &str, timestamp: u8) {
+    until(layout, 0, &format!("log show {name}"), &format!("up to timestamp {timestamp}\n"));
 }
 
 #[test]
 fn a_restore_applies_the_takeovers_and_clean_stops_in_its_backup() {
-    let machine = Machine::new();
-    let mut replica = Replica::start(&machine, "a", &["a"]);
-    machine.until(0, "init -f a", "Created the shard");
+    let layout = Layout::new();
+    let mut replica = Replica::start(&layout, "a", &["a"]);
+    until(&layout, 0, "init -f a", "Created the shard");
     assert_eq!(replica.next_start(), (0, vec![]));
     // Without the takeover that has dropped 2, the second backup would bring it back.
     for (old, new, timestamps, kept) in
         [("a", "b", [1, 2], vec![1]), ("b", "c", [3, 4], vec![1, 3])]
     {
         replica.commit(timestamps);
-        wait_for_commit(&machine, old, timestamps[1]);
-        machine.until(0, &format!("backup -f {old} -o {new}.backup"), "no snapshot");
+        wait_for_commit(&layout, old, timestamps[1]);
+        until(&layout, 0, &format!("backup -f {old} -o {new}.backup"), "no snapshot");
         drop(replica);
-        replica = Replica::restore(&machine, new);
+        replica = Replica::restore(&layout, new);
         assert_eq!(replica.next_start(), (timestamps[1].into(), kept));
     }
 
     replica.commit([5, 6]);
     replica.shard.shutdown().unwrap();
-    machine.until(0, "backup -r c -o d.backup", "no snapshot");
-    let replica = Replica::restore(&machine, "d");
+    until(&layout, 0, "backup -r c -o d.backup", "no snapshot");
+    let replica = Replica::restore(&layout, "d");
     assert_eq!(replica.next_start(), (6, vec![1, 3, 5, 6]));
 
     replica.shard.snapshot(SOON).unwrap();
-    machine.until(0, "backup -f d -o e.backup", "a snapshot of");
+    until(&layout, 0, "backup -f d -o e.backup", "a snapshot of");
     drop(replica);
-    assert_eq!(Replica::restore(&machine, "e").next_start(), (6, vec![1, 3, 5, 6]));
+    assert_eq!(Replica::restore(&layout, "e").next_start(), (6, vec![1, 3, 5, 6]));
 }
 
 #[test]
 fn a_survivor_drops_what_is_above_the_watermark_of_its_log() {
-    let (machine, members) = (Machine::new(), ["a", "b"]);
-    let [a, b] = members.map(|name| Replica::start(&machine, name, &members));
-    machine.until(0, "init -f a", "Created the shard");
+    let (layout, members) = (Layout::new(), ["a", "b"]);
+    let [a, b] = members.map(|name| Replica::start(&layout, name, &members));
+    until(&layout, 0, "init -f a", "Created the shard");
     a.next_start();
     a.commit([1, 2]);
-    wait_for_commit(&machine, "b", 2);
+    wait_for_commit(&layout, "b", 2);
     // In this order, b does not get the clean stop.
     drop((b, a));
-    let survivor = Replica::start(&machine, "b", &members);
-    machine.until(0, "force-new-cluster -f b -P b --yes", "b continues as the only voter");
+    let survivor = Replica::start(&layout, "b", &members);
+    until(&layout, 0, "force-new-cluster -f b -P b --yes", "b continues as the only voter");
     assert_eq!(survivor.next_start(), (2, vec![1]));
 }
 
@@ -154,21 +155,21 @@ fn a_backup_names_its_version_even_if_its_first_batches_predate_the_watermark() 
             Ok(())
         }
     }
-    let machine = Machine::new();
-    let builder = machine.builder("a", &["a"]).partitions(2).data_dir(machine.path("a"));
+    let layout = Layout::new();
+    let builder = member(&layout, "a", &["a"]).partitions(2).data_dir(layout.path("a"));
     let plain = Shard::start(builder.build().unwrap(), Arc::new(Plain)).unwrap();
-    machine.until(0, "init -f a", "Created the shard");
+    until(&layout, 0, "init -f a", "Created the shard");
     plain.wait_until(SOON, |state| state.is_leader).unwrap();
     for _ in 0..8 {
         plain.submit(0, &vec![0; 300_000]).unwrap().wait_timeout(SOON).unwrap();
     }
     plain.shutdown().unwrap();
-    machine.until(0, "backup -r a -o plain.backup", "no snapshot");
-    assert!(fs::read(machine.path("plain.backup")).unwrap().starts_with(b"mako-raft backup 1\n"));
+    until(&layout, 0, "backup -r a -o plain.backup", "no snapshot");
+    assert!(fs::read(layout.path("plain.backup")).unwrap().starts_with(b"mako-raft backup 1\n"));
 
-    let replica = Replica::start(&machine, "a", &["a"]);
+    let replica = Replica::start(&layout, "a", &["a"]);
     replica.next_start();
-    machine.until(0, "backup -f a -o b.backup", "no snapshot");
+    until(&layout, 0, "backup -f a -o b.backup", "no snapshot");
     drop(replica);
-    assert_eq!(Replica::restore(&machine, "b").next_start(), (0, vec![0]));
+    assert_eq!(Replica::restore(&layout, "b").next_start(), (0, vec![0]));
 }

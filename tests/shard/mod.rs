@@ -1,8 +1,5 @@
 //! The `Shard` API, as a Rust host uses it, with several replicas in one process.
 
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod administration;
 mod bootstrap;
 mod check;

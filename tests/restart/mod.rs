@@ -1,8 +1,5 @@
 //! Processes that start again, and what they find.
 
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod earlier_version;
 mod host_files;
 mod long_log;

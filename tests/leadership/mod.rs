@@ -1,8 +1,5 @@
 //! Who leads, who may ask for it, and what becomes of accepted logs when leadership moves.
 
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod diverged;
 mod elections;
 mod preference;

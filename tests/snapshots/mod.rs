@@ -1,8 +1,5 @@
 //! Snapshots with real threads and sockets, and a host that behaves like Mako (`host.rs`).
 
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod api;
 mod cluster;
 mod failed_saves;

@@ -1,8 +1,5 @@
 //! The way of logs from their leader to every callback.
 
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod backup;
 mod far_replicas;
 mod flow;

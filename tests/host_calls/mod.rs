@@ -1,8 +1,5 @@
 //! The functions that a host calls, on a shard of one process.
 
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod callbacks;
 mod counters;
 mod life_cycle;

@@ -5,15 +5,12 @@ mod certs;
 mod files;
 mod openssl;
 mod operators;
-#[allow(dead_code, reason = "each test program uses a part of it")]
-#[path = "../replicas/mod.rs"]
-mod replicas;
 mod running;
 
 use std::fs;
 use std::path::PathBuf;
 
-use replicas::{said, Shard};
+use crate::replicas::{said, Shard};
 
 const SETTINGS: &str = "raft:\n  tls:\n    ca: certs/ca.pem\n    cert: certs/{process}.pem\n    \
                         key: certs/{process}.key\n";

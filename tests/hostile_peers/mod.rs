@@ -1,8 +1,5 @@
 //! Peers that are not what they should be: what they send is refused, and the replica goes on.
 
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod bench;
 mod lineages;
 mod raft_messages;

@@ -8,14 +8,15 @@
 
 #![allow(deprecated, reason = "the hosts use the names of their releases")]
 
-#[path = "../harness/address.rs"]
-mod address;
-
 mod data_3ac14c7c;
+mod data_9b1a0a26;
 mod data_ee264b32;
 mod host_3ac14c7c;
 mod host_6391976;
+mod host_9b1a0a26;
 mod host_d6cc33e;
 mod host_d8e1c2c;
 mod host_ee264b32;
 mod support;
+
+use harness::address;

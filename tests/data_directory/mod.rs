@@ -1,8 +1,5 @@
 //! The directory of a durable log (`raft.data_dir`): what happens to it, and what the host is told.
 
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod held_disk;
 mod operators_acts;
 mod rights;

@@ -1,0 +1,13 @@
+//! The tests of the `mako-raft` command. `replicas` is their shard of real processes.
+
+mod backups;
+mod convert;
+mod damage;
+mod moving;
+mod operator;
+mod page;
+mod released_backup;
+mod replicas;
+mod snapshots;
+mod tls;
+mod without_files;
