@@ -12,9 +12,9 @@
 #   scripts/soak.sh --backups [disk|memory]
 #       Fifty backups under load and compaction, each restored and compared with the committed log.
 #   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]
-#       A rolling upgrade and a rollback. The earlier version (by default 6391976, d8e1c2c, d6cc33e, ee264b32 and
-#       3ac14c7c in turn) is built from the git history, or in the given source directory. 6391976 has no
-#       snapshots, so its host is examples/replica.c.
+#       A rolling upgrade and a rollback. The earlier version (by default 6391976, d8e1c2c, d6cc33e, ee264b32,
+#       3ac14c7c and 9b1a0a26 in turn) is built from the git history, or in the given source directory. 6391976
+#       has no snapshots, so its host is examples/replica.c.
 #   scripts/soak.sh --bank [disk|memory] [MINUTES] [--seed N]
 #       The bank under random faults, checks and restored backups (default 30 minutes). The variants run side by side.
 #   scripts/soak.sh --cluster [disk|memory] [MINUTES] [--seed N]
@@ -34,7 +34,7 @@ set -euo pipefail
 . "$(dirname "$0")/tools.sh"
 
 mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) rtt=
-releases=(6391976 d8e1c2c d6cc33e ee264b32 3ac14c7c) build_type=Release cargo_profile=release
+releases=(6391976 d8e1c2c d6cc33e ee264b32 3ac14c7c 9b1a0a26) build_type=Release cargo_profile=release
 case $mode in
   --recovery | --backups | --faults | --busy | --upgrade | --bank | --cluster | --broken-links) shift ;;
   --slow-scan) rtt=50 && shift ;;
@@ -45,7 +45,7 @@ while [ $# -gt 0 ]; do
     --slow-scan:memory | --slow-scan:--rtt) wrong_line "--slow-scan runs on disk and on 50 ms links only" ;;
     --broken-links:memory | --broken-links:--rtt) wrong_line "--broken-links runs on disk and on 50 ms links only" ;;
     *:disk | *:memory) storages=("$1") ;;
-    *:--debug) build_type=Debug cargo_profile=dev ;;
+    *:--debug) build_type=Debug cargo_profile=test ;;
     --backups:--rtt) wrong_line "--backups runs on loopback only" ;;
     *:--rtt) whole_number "${@:1:2}" && rtt=$2 && shift ;;
     --faults:pause | --faults:reload) hosts=("$1") ;;
@@ -101,11 +101,11 @@ build_old_host() { # COMMIT|DIRECTORY
     mkdir -p "$source"
     git -C "$root_dir" archive "$1" | tar -xf - -C "$source"
   fi
-  old_host=$old/host old_level=9
+  old_host=$old/host old_level=10
   compile=("${CXX:-g++}" -std=c++14 "$root_dir/ctest/snapshots/host/main.cc"
     "$source/include/mako_raft/raft_main_helper.cc")
-  # The snapshot callbacks came with level 2, the pause callbacks after it, the failover callbacks with level 7, and
-  # clusters with the release that has level 9.
+  # The snapshot callbacks came with level 2, the pause callbacks after it, the failover callbacks with level 7,
+  # clusters with the release that has level 9, and host formats with level 10.
   if ! grep -q mako_raft_register_database "$source/include/mako_raft.h"; then
     old_level=0 compile=("${CC:-gcc}" "$root_dir/examples/replica.c")
   elif ! grep -q mako_raft_register_pause "$source/include/mako_raft.h"; then
@@ -114,6 +114,8 @@ build_old_host() { # COMMIT|DIRECTORY
     old_level=5
   elif ! grep -q mako_raft_get_cluster "$source/include/mako_raft.h"; then
     old_level=7
+  elif ! grep -q mako_raft_set_host_format "$source/include/mako_raft.h"; then
+    old_level=9
   fi
   cargo build --quiet --locked --profile "$cargo_profile" --workspace --lib \
     --manifest-path "$source/Cargo.toml" --target-dir "$source/target"
