@@ -2,4 +2,5 @@
 
 mod events;
 mod hung_collector;
+mod targets;
 mod waits;
