@@ -13,6 +13,8 @@
 #   MAKO_RAFT_LIBRARY_ONLY
 #                         ON: the top project builds only the library, and installs and packages nothing.
 #   MAKO_RAFT_CARGO       the cargo to call; found on PATH and in ~/.cargo/bin otherwise.
+#   MAKO_RAFT_CARGO_PROFILE
+#                         a profile of Cargo.toml, instead of test for Debug builds and release for all others.
 #   MAKO_RAFT_CARGO_TARGET_DIR
 #                         where cargo builds: its own target folder when this is the top project, else in the build tree.
 #   MAKO_RAFT_MAINTAINER  the Debian package's maintainer, as "NAME <ADDRESS>".

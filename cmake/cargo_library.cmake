@@ -25,11 +25,13 @@ if(NOT MAKO_RAFT_CARGO)
     "or pass -DMAKO_RAFT_CARGO=/path/to/cargo.")
 endif()
 
-# Debug builds get cargo's dev profile, all others its release profile. A multi-configuration generator
+# Debug builds get cargo's test profile, all others its release profile. A multi-configuration generator
 # has one library for all of its configurations, the release one.
 get_property(multi_config GLOBAL PROPERTY GENERATOR_IS_MULTI_CONFIG)
-if(NOT multi_config AND CMAKE_BUILD_TYPE STREQUAL "Debug")
-  set(mako_raft_profile dev)
+if(MAKO_RAFT_CARGO_PROFILE)
+  set(mako_raft_profile ${MAKO_RAFT_CARGO_PROFILE})
+elseif(NOT multi_config AND CMAKE_BUILD_TYPE STREQUAL "Debug")
+  set(mako_raft_profile test)
 else()
   set(mako_raft_profile release)
 endif()
@@ -64,7 +66,7 @@ endfunction()
 # A copy under the SONAME, so that what is linked is what is loaded; copied only when it differs, so
 # that programs are not linked again for nothing. The host's linker and compiler settings are
 # cargo's own business: RUSTFLAGS and the like are taken from the environment as usual.
-set(mako_raft_what --lib)
+set(mako_raft_what "--lib --exclude=mako-raft-tests --exclude=mako-raft-simulator")
 set(mako_raft_copies "libmako_raft.so=${MAKO_RAFT_LIBRARY}")
 set(mako_raft_byproducts "${MAKO_RAFT_LIBRARY}" "${MAKO_RAFT_LIBRARY_DIR}/libmako_raft.so")
 if(NOT MAKO_RAFT_LIBRARY_ONLY)

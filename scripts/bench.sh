@@ -49,7 +49,8 @@ build_bench() { # DIRECTORY TARGET
 # tools/library builds the shared library. With --workspace its dependencies have the same features as in the
 # CMake build, so this measures the library that is installed and reuses the same build products.
 build_library() { # DIRECTORY TARGET
-  (cd "$1" && CARGO_TARGET_DIR=$2 cargo build --locked --quiet --release --workspace --lib)
+  (cd "$1" && CARGO_TARGET_DIR=$2 cargo build --locked --quiet --release --workspace --lib \
+    --exclude mako-raft-tests --exclude mako-raft-simulator)
 }
 
 # Sets `cxx` to the option that adds the C++ cells, or leaves it empty.

@@ -14,8 +14,7 @@ if [ -x "$root_dir/build/debug/ctest/process_test/process-test" ]; then
   configure_tests debug
 else
   echo "Building without optimisation and TLS. The first build takes about two minutes on two cores."
-  export CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0
-  CARGO_TARGET_DIR=$root_dir/build/demo/cargo configure_tests demo -DCMAKE_BUILD_TYPE=Debug -DMAKO_RAFT_TLS=OFF
+  configure_tests demo -DCMAKE_BUILD_TYPE=Debug -DMAKO_RAFT_CARGO_PROFILE=demo -DMAKO_RAFT_TLS=OFF
 fi
 build_targets process_test bank_host
 echo

@@ -58,7 +58,7 @@ lint_other_languages() {
   while read -r file; do
     has_format "$file" clang-format --assume-filename="$file"
   done < <(linted '*.cc' '*.h' '*.c' | grep -vx include/mako_raft.h)
-  mapfile -t scripts < <(linted '*.sh' .ci/run .ci/rustc-wrapper)
+  mapfile -t scripts < <(linted '*.sh' .ci/run)
   shellcheck -x "${scripts[@]}" || failed=1
   # With the CPU time that clippy leaves, which uses one core for much of its run.
   linted '*.cc' |

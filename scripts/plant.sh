@@ -2,6 +2,7 @@
 # Makes a copy of the source with bugs in it that tests must find:   scripts/plant.sh
 # It lies in target/planted, and tests/planted/README.md says what is in it. To change a bug, change the copy, and then
 #   scripts/plant.sh --save         writes tests/planted/*.patch anew from it
+#   scripts/plant.sh --check        only checks that the patches apply, and leaves the copy alone
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
@@ -21,7 +22,7 @@ new_files() { # DIRECTORY
   cp tests/planted/mends.rs "$1/tests/simulation/mends.rs"
 }
 
-plant() {
+apply_patches() {
   tar -cf - "${copied[@]}" | tar -xf - -C "$stage"
   new_files "$stage"
   # Else cargo takes what is built of one for what is built of the other, where both share a target directory.
@@ -29,6 +30,8 @@ plant() {
   sed -i -E '/^name = "(mako-raft.*|process-test)"$/{n;s/"$/+planted"/}' "$stage/Cargo.lock"
   sed -i 's/^name = "simulate"$/name = "simulate-planted"/' "$stage/tests/simulation/Cargo.toml"
   sed -i 's/^name = "mako_raft"$/name = "mako_raft_planted"/' "$stage/tools/library/Cargo.toml"
+  # The simulator spends little time in these crates, so optimising them again would not pay.
+  sed -i -E '/^mako-raft(-config|-transport)? = \{ opt-level/d' "$stage/Cargo.toml"
   local patch
   for patch in tests/planted/*.patch; do
     (cd "$stage" && GIT_CEILING_DIRECTORIES=$(dirname "$stage") git apply -C0 "$root_dir/$patch") || {
@@ -36,6 +39,10 @@ plant() {
       exit 1
     }
   done
+}
+
+plant() {
+  apply_patches
   # What is as it was keeps its time, so that cargo builds only what differs.
   mkdir -p "$copy"
   find "$copy" -type f -printf "%P\n" | while read -r file; do
@@ -63,6 +70,7 @@ save() {
 
 case "${1:-}" in
   "") plant ;;
+  --check) apply_patches ;;
   --save) save ;;
   *) wrong_line "no such option: \"$1\"" ;;
 esac

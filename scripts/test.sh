@@ -1,168 +1,121 @@
 #!/usr/bin/env bash
 # Runs the tests.
-#   scripts/test.sh            all of them: Rust, C and C++, planted bugs, the demo and the release library
-#   scripts/test.sh --quick    the unit tests and the faster Rust tests, in under two minutes once they are built
-# The full run installs the tools that it lacks. The last line is "N passed, N failed".
+#   scripts/test.sh            every feature: the Rust tests, some seeds of each profile, and the C and C++ smoke tests
+#   scripts/test.sh --full     also the other seeds and process tests, the planted bugs, packaging and the release build
+#   scripts/test.sh --quick    the Rust tests of the library and the scenarios, which need only cargo
+# The first two install the tools that they lack. The last line is "N passed, N failed".
 # A step that does not compile, or hangs, counts as one failure.
 set -uo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
 mode=${1:-}
 case "$mode" in
-  "" | --quick) ;;
+  "" | --full | --quick) ;;
   *) wrong_line "no such option: \"$mode\"" ;;
 esac
 [ $# -le 1 ] || wrong_line "unexpected argument: \"$2\""
 cd "$root_dir" || exit 1
+. scripts/steps.sh
+. scripts/tiers.sh
 # With this variable, tests overwrite their expected output instead of comparing it.
 unset MAKO_RAFT_ACCEPT
 
-# The limit for one step, so that nothing hangs forever.
-step_seconds=2400
-passed=0 failed=0 skipped=0
-work=$(mktemp -d)
-trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
+# Always the whole workspace, because fewer packages would change the features of the dependencies, and cargo would
+# compile them again.
+cargo_test=(cargo test --locked --workspace --no-fail-fast)
+# Optimising the unit tests would take much longer than running them without.
+unit_tests=("${cargo_test[@]}" --profile dev --lib --exclude=mako-raft-{library,simulator,tests})
+planted_tests=("${cargo_test[@]}" --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-target}"
+  --test simulation)
+# Cargo cannot exclude one test program, so a runner skips it.
+# shellcheck disable=SC2016
+runner='case ${0##*/} in simulation-*) echo deferred ;; *) exec "$0" "$@" ;; esac'
+other_programs=(--test '*' --bin mako-raft --bin mako-raft-bench
+  --config "target.'cfg(all())'.runner = ['sh', '-c', '$runner']")
+with_tools=(bash -c '. scripts/tools.sh && "$@"' bash)
 
-# record STATUS PASSED FAILED SKIPPED: adds the results of a step to the totals.
-record() {
-  passed=$((passed + $2)) failed=$((failed + $3)) skipped=$((skipped + $4))
-  if [ "$1" -ne 0 ] && [ "$3" -eq 0 ]; then failed=$((failed + 1)); fi
-}
+# Many tests only wait for timers, so more of them run than there are cores.
+test_options=(--test-threads $(($(nproc) + 3)))
+[ "$mode" = --full ] || test_options+=("${long_rust_tests[@]/#/--skip=}")
+# The ignored tests need root.
+[ "$(id -u)" -ne 0 ] || test_options+=(--include-ignored)
 
-# step COMMAND...: a step that has no test results of its own.
-step() {
-  "$@" && return
-  record 1 0 0 0
-  return 1
-}
-
-# Always of the whole workspace, because a smaller selection of packages changes the features of the
-# dependencies, and cargo would compile them again.
-cargo_test_command=(cargo test --locked --workspace --no-fail-fast)
-
-# A background step gets only the CPU time that the other steps leave, so its time limit starts in
-# await_step. Until then `timeout 0` only forwards signals to all processes of the step.
-in_background=(timeout 0 nice)
-
-# await_step PID: waits for a background step, and returns its exit status.
-await_step() {
-  timeout "$step_seconds" tail --pid="$1" --sleep-interval=0.1 -f /dev/null || kill "$1"
-  wait "$1"
-}
-
-# record_cargo_test STATUS OUTPUT_FILE
-record_cargo_test() {
-  local counts
-  # "test result: ok. 3 passed; 0 failed; 1 ignored; ..."
-  read -ra counts < <(awk '/^test result:/ { p += $4; f += $6; i += $8 } END { print p + 0, f + 0, i + 0 }' "$2")
-  record "$1" "${counts[@]}"
-}
-
-# cargo_test ARGUMENT...
-cargo_test() {
-  timeout "$step_seconds" "${cargo_test_command[@]}" "$@" 2>&1 | tee "$work/output"
-  record_cargo_test $? "$work/output"
-}
-
-# await_cargo_test PID OUTPUT_FILE: for tests that run in the background.
-await_cargo_test() {
-  await_step "$1"
-  record_cargo_test $? "$2"
-  cat "$2"
-}
-
-# run_ctest DIRECTORY ARGUMENT...
-run_ctest() {
+ctest_step() { # NAME DIRECTORY ARGUMENT...
   # CMake 3.18 has no --test-dir.
-  (cd "$1" && timeout "$step_seconds" ctest --output-on-failure --no-tests=error "${@:2}") 2>&1 | tee "$work/output"
-  local status=$? failures total skips
-  # "97% tests passed, 1 tests failed out of 40"
-  read -r failures total < <(sed -n 's/^[0-9]*% tests passed, \([0-9]*\) tests failed out of \([0-9]*\)$/\1 \2/p' "$work/output")
-  [ -n "$total" ] || status=1 failures=0 total=0
-  # ctest counts a skipped test as passed.
-  skips=$(grep -c '(Skipped)$' "$work/output")
-  record "$status" $((total - failures - skips)) "$failures" "$skips"
+  step "$1" env -C "$2" ctest --output-on-failure --no-tests=error --parallel 2 "${@:3}"
 }
 
-quick_tests() {
+# Everything is compiled before the tests start, because a build in the background would hold cargo's lock.
+build_rust() {
+  step "optimised build" cargo build --locked --profile test --workspace --lib --bins --test '*' &&
+    step "unoptimised build" "${unit_tests[@]}" --no-run
+}
+
+# Also starts the simulator, which has no real timeouts and can use the CPU time that other tests leave.
+rust_tests() {
+  start_step "simulator tests" 19 "${cargo_test[@]}" --test simulation -- "${test_options[@]}"
+  step "unit tests" "${unit_tests[@]}" -- "${test_options[@]}"
+  step "integration tests" "${cargo_test[@]}" "${other_programs[@]}" -- "${test_options[@]}"
+  step "documentation tests" "${cargo_test[@]}" --doc --exclude=mako-raft-library
+}
+
+quick_tier() {
   need_cargo
-  local program programs=()
-  for program in fuzz_corpus header host_calls hostile_peers layers leadership operator readme replication \
-    resources restart shard snapshots; do
-    programs+=(--test "$program")
-  done
-  cargo_test --exclude mako-raft-library --lib "${programs[@]}"
-  cargo_test --test manual -- every_link
-  cargo_test --test simulation -- scenarios a_calm_shard
+  step "unit tests" "${unit_tests[@]}" -- "${test_options[@]}"
+  step "integration tests" "${cargo_test[@]}" --test={fuzz_corpus,header,library,repository,resources} -- "${test_options[@]}"
+  step "simulator tests" "${cargo_test[@]}" --test simulation -- scenarios:: first_seeds::a_calm_shard
 }
 
-all_tests() {
-  need_tools
-  # The release build uses the CPU time that the following steps leave.
-  "${in_background[@]}" -n 19 bash -c '. scripts/tools.sh
-    configure_tests library -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_LIBRARY_ONLY=ON &&
-      build_targets c_abi_test thread_local_destructors unreplayed_freed' >"$work/release" 2>&1 &
-  local release_build=$!
+first_tier() {
+  local pattern targets
+  pattern=$(awk 'NF { print $1 }' <<<"$smoke_tests" | paste -sd '|')
+  read -ra targets < <(awk '{ $1 = ""; printf "%s", $0 }' <<<"$smoke_tests")
+  need_tools openssl curl
+  record_time tools 0
+  step "patches of the planted bugs" scripts/plant.sh --check
+  build_rust || return
+  start_step "C and C++ build" 10 "${with_tools[@]}" build_tests Debug process_test "${targets[@]}"
+  rust_tests
+  await_step "C and C++ build" && ctest_step "C and C++ smoke tests" build/debug -R "^($pattern)"
+  await_step "simulator tests"
+}
 
-  echo "== cargo test"
-  # Compiles while the remaining tools are installed. If it fails, cargo_test reports that.
-  timeout "$step_seconds" cargo test --locked --workspace --no-run &
-  local compiling=$!
+full_tier() {
+  need_tools
+  start_step "release build" 19 bash -c '. scripts/tools.sh
+    configure_tests library -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_LIBRARY_ONLY=ON &&
+      build_targets c_abi_test thread_local_destructors unreplayed_freed'
   need_tools chromium chromedriver=chromium-driver openssl curl lintian dpkg-shlibdeps=dpkg-dev man=man-db groff=groff-base \
     systemd-analyze=systemd python3 pkg-config
   need_promtool
   need_alertmanager
   # The network tests report themselves as skipped without these, or without the right to use them.
   [ "$(id -u)" -ne 0 ] || need_tools ip=iproute2 nft=nftables
-  wait "$compiling"
+  record_time tools 0
 
-  # The planted bugs are compiled on one core, which the tests can spare while they wait for timers.
-  { scripts/plant.sh && exec "${in_background[@]}" -n 15 "${cargo_test_command[@]}" --manifest-path target/planted/Cargo.toml \
-    --target-dir "${CARGO_TARGET_DIR:-target}" --test simulation -- planted mends; } >"$work/planted" 2>&1 &
-  local planted=$!
-
-  # The simulator runs later. Cargo cannot exclude one test program, so a runner skips it.
-  # shellcheck disable=SC2016
-  local runner='case ${0##*/} in simulation-*) echo deferred ;; *) exec "$0" "$@" ;; esac'
-  cargo_test --config "target.'cfg(all())'.runner = ['sh', '-c', '$runner']"
-  if [ "$(id -u)" -eq 0 ]; then
-    # These need root, so they are marked as ignored and were counted as skipped above.
-    local before=$((passed + failed))
-    cargo_test --test data_directory -- --ignored
-    skipped=$((skipped - (passed + failed - before)))
+  step "patches of the planted bugs" scripts/plant.sh || return
+  build_rust && step "build with planted bugs" "${planted_tests[@]}" --no-run || return
+  start_step "C and C++ build" 10 "${with_tools[@]}" build_tests Debug
+  start_step "tests of planted bugs" 19 "${planted_tests[@]}" -- planted mends
+  rust_tests
+  if await_step "C and C++ build"; then
+    ctest_step "C and C++ tests" build/debug
+    step demo scripts/demo.sh
   fi
-
-  echo "== cmake"
-  step timeout "$step_seconds" bash -c '. scripts/tools.sh; build_tests Debug'
-  local debug_status=$?
-
-  # The simulator has no real timeouts, so it can use the CPU time that ctest leaves.
-  "${in_background[@]}" -n 19 "${cargo_test_command[@]}" --test simulation >"$work/simulation" 2>&1 &
-  local simulation=$!
-
-  if [ "$debug_status" -eq 0 ]; then
-    echo "== ctest"
-    run_ctest build/debug --parallel 2
-    echo "== demo"
-    step timeout "$step_seconds" scripts/demo.sh
-  fi
-
-  echo "== planted bugs"
-  await_cargo_test "$planted" "$work/planted"
-  echo "== the simulator"
-  await_cargo_test "$simulation" "$work/simulation"
-
-  echo "== building the release library"
-  step await_step "$release_build"
-  local release_status=$?
-  cat "$work/release"
-  if [ "$release_status" -eq 0 ]; then
-    echo "== the release library, with link-time optimisation"
-    run_ctest build/library -R '^surface\..*(exported_symbols|c_program|thread_local_destructor|unreplayed)'
-  fi
+  await_step "tests of planted bugs"
+  await_step "simulator tests"
+  await_step "release build" && ctest_step "tests of the release library" build/library \
+    -R '^surface\..*(exported_symbols|c_program|thread_local_destructor|unreplayed)'
 }
 
-if [ "$mode" = --quick ]; then quick_tests; else all_tests; fi
-[ "$skipped" -eq 0 ] || echo "$skipped skipped"
-echo "$passed passed, $failed failed"
-[ "$failed" -eq 0 ]
+note=''
+case "$mode" in
+  --quick) quick_tier ;;
+  --full) full_tier ;;
+  *)
+    first_tier
+    note="Left to scripts/test.sh --full: the planted bugs, the release build, packaging, the demo, the other C and C++
+tests, and the Rust tests whose names contain:$(printf '\n  %s' "${long_rust_tests[@]}")"
+    ;;
+esac
+print_summary "$note"

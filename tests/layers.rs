@@ -66,7 +66,7 @@ type ItemPath = Vec<String>;
 
 /// The files of the library: each one's path below the `src` of its crate, and its code.
 fn sources() -> Vec<(PathBuf, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = harness::repository().to_owned();
     let crates = std::fs::read_dir(root.join("crates")).unwrap().map(|it| it.unwrap().path());
     let mut sources = Vec::new();
     for folder in crates.chain([root]).map(|it| it.join("src")) {

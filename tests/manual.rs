@@ -51,7 +51,7 @@ fn shell_blocks_parse_and_name_existing_files() {
     }
 }
 
-/// The other commands take minutes. `scripts/test.sh` runs the demo.
+/// The other commands take minutes. `scripts/test.sh --full` runs the demo.
 #[test]
 fn the_documented_simulator_commands_run() {
     let is_quick = |line: &&str| line.starts_with("scripts/simulate.sh --seed ");

@@ -1,8 +1,10 @@
 //! Tests the scripts: their usage errors, how results are counted, and the fuzz corpus format.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
+
+use harness::repository;
 
 #[test]
 fn a_wrong_line_is_answered_before_anything_is_built() {
@@ -10,6 +12,8 @@ fn a_wrong_line_is_answered_before_anything_is_built() {
         ("demo.sh now", "takes no arguments, not \"now\""),
         ("test.sh --fast", "no such option: \"--fast\""),
         ("test.sh --quick header", "unexpected argument: \"header\""),
+        ("try.sh 9999", "there is no scenario 9999"),
+        ("try.sh --all", "no such option: \"--all\""),
         ("run_mako_raft_tests.sh smoke", "takes no arguments"),
         ("run_mako_mako_raft_smoke.sh all", "takes no arguments"),
         ("bench.sh --against", "--against needs a commit"),
@@ -33,8 +37,7 @@ fn a_wrong_line_is_answered_before_anything_is_built() {
         ("fuzz.sh --fast", "no such option: \"--fast\""),
     ] {
         let mut words = line.split(' ');
-        let script =
-            format!("{}/scripts/{}", env!("CARGO_MANIFEST_DIR"), words.next().expect("a script"));
+        let script = repository().join("scripts").join(words.next().expect("a script"));
         let output = Command::new(script).args(words).output().expect("it starts");
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(
@@ -47,7 +50,7 @@ fn a_wrong_line_is_answered_before_anything_is_built() {
 
 #[test]
 fn help_that_is_asked_for_is_no_error() {
-    let output = Command::new(format!("{}/scripts/bench.sh", env!("CARGO_MANIFEST_DIR")))
+    let output = Command::new(repository().join("scripts/bench.sh"))
         .arg("--help")
         .output()
         .expect("it starts");
@@ -64,14 +67,15 @@ struct Sandbox(tempfile::TempDir);
 impl Sandbox {
     fn new() -> Self {
         let sandbox = Self(tempfile::tempdir().unwrap());
-        for script in ["scripts/fuzz.sh", "scripts/test.sh", "scripts/tools.sh"] {
-            let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(script);
-            sandbox.write(script, fs::read(source).unwrap());
+        for name in ["fuzz", "steps", "test", "tiers", "tools", "try"] {
+            let script = format!("scripts/{name}.sh");
+            sandbox.write(&script, fs::read(repository().join(&script)).unwrap());
         }
         // With all of these present, nothing is installed.
-        for tool in
-            ["chromedriver", "chromium", "cmake", "curl", "g++", "ip", "make", "nft", "openssl"]
-        {
+        let tools =
+            "alertmanager apt-cache chromedriver chromium cmake curl dpkg-shlibdeps g++ groff \
+            ip lintian make man nft openssl pkg-config promtool python3 systemd-analyze";
+        for tool in tools.split(' ') {
             sandbox.fake(&format!("bin/{tool}"), "exit 0");
         }
         sandbox
@@ -123,42 +127,80 @@ fn passing_suite() -> Sandbox {
 }
 
 #[test]
+fn the_last_lines_add_up_the_results_of_all_steps() {
+    for tier in ["", " --full", " --quick"] {
+        let (status, output) = passing_suite().run(&format!("scripts/test.sh{tier}"));
+        let [cargo, ctest] =
+            ["test result:", "% tests passed"].map(|it| output.matches(it).count());
+        let skipped = if ctest == 0 { String::new() } else { format!("\n{ctest} skipped") };
+        let ending = format!("{skipped}\n{} passed, 0 failed\n", 3 * cargo + 5 * ctest);
+        assert!(status == Some(0) && output.ends_with(&ending), "{tier}: {output}");
+        assert!(output.contains("  unit tests\n") && output.contains("  total\n"), "{output}");
+        assert_eq!(output.contains("Left to scripts/test.sh --full"), tier.is_empty(), "{output}");
+    }
+}
+
+#[test]
 fn a_failure_of_any_step_shows_in_the_last_line_and_the_exit_status() {
-    let failing_tests = "echo 'test result: FAILED. 1 passed; 2 failed; 0 ignored'; exit 101";
-    for (line, file, script, summary) in [
-        ("scripts/test.sh", "bin/make", "exit 0", "19 passed, 0 failed"),
-        ("scripts/test.sh", "bin/cargo", "exit 101", "10 passed, 3 failed"),
-        ("scripts/test.sh", "bin/cargo", failing_tests, "13 passed, 6 failed"),
-        ("scripts/test.sh", "bin/cmake", "exit 1", "9 passed, 2 failed"),
-        ("scripts/test.sh", "bin/ctest", "exit 0", "9 passed, 2 failed"),
-        ("scripts/test.sh", "scripts/plant.sh", "exit 1", "16 passed, 1 failed"),
-        ("scripts/test.sh", "scripts/demo.sh", "exit 1", "19 passed, 1 failed"),
-        ("scripts/test.sh --quick", "bin/cmake", "exit 1", "9 passed, 0 failed"),
-        ("scripts/test.sh --quick", "bin/cargo", failing_tests, "3 passed, 6 failed"),
+    let failing = |arguments: &str| {
+        format!(
+            "case $* in
+            {arguments}) echo 'test result: FAILED. 1 passed; 2 failed; 0 ignored'; exit 101 ;;
+            *) echo 'test result: ok. 3 passed; 0 failed; 0 ignored' ;;
+            esac"
+        )
+    };
+    let all = ["", " --full", " --quick"];
+    let (both, full) = (&all[..2], &all[1..2]);
+    for (tiers, file, script) in [
+        (&all[..], "bin/cargo", "exit 101"),
+        (&all, "bin/cargo", "exit 0"),
+        (&all, "bin/cargo", &failing("*--lib*--test-threads*")),
+        (&all, "bin/cargo", &failing("*fast?--test?simulation*")),
+        (both, "bin/cargo", &failing("*runner*")),
+        (full, "bin/cargo", &failing("*mends")),
+        (both, "bin/cmake", "exit 1"),
+        (both, "bin/ctest", "exit 0"),
+        (both, "bin/ctest", "echo '50% tests passed, 1 tests failed out of 2'; exit 8"),
+        (both, "scripts/plant.sh", "exit 1"),
+        (full, "scripts/demo.sh", "exit 1"),
     ] {
         let sandbox = passing_suite();
         sandbox.fake(file, script);
-        let (status, output) = sandbox.run(line);
-        assert_eq!(output.lines().last(), Some(summary), "{line}, {file}: {script}\n{output}");
-        assert_eq!(status, Some(i32::from(!summary.ends_with(" 0 failed"))), "{output}");
+        for tier in tiers {
+            let (status, output) = sandbox.run(&format!("scripts/test.sh{tier}"));
+            let is_shown = output.ends_with(" failed\n") && !output.ends_with(" 0 failed\n");
+            assert!(status == Some(1) && is_shown, "{tier}, {file}: {script}\n{output}");
+        }
     }
 }
 
 #[test]
 fn a_test_that_needs_root_runs_for_root_and_is_reported_as_skipped_for_others() {
-    for (user, ending) in
-        [(0, "\n2 skipped\n14 passed, 0 failed\n"), (1000, "\n3 skipped\n13 passed, 0 failed\n")]
-    {
+    // ctest always skips one test here.
+    for (user, skipped) in [(0, "\n1 skipped\n"), (1000, "\n2 skipped\n")] {
         let sandbox = passing_suite();
         sandbox.fake("bin/id", &format!("echo {user}"));
         let cargo = "case $* in
-            *--ignored) echo 'test result: ok. 1 passed; 0 failed; 0 ignored' ;;
-            *--test?simulation* | *--no-run) ;;
-            *) echo 'test result: ok. 3 passed; 0 failed; 1 ignored' ;;
-            esac";
+            *--include-ignored*) ignored=0 ;;
+            *runner*) ignored=1 ;;
+            esac
+            echo \"test result: ok. 3 passed; 0 failed; ${ignored:-0} ignored\"";
         sandbox.fake("bin/cargo", cargo);
         let (_, output) = sandbox.run("scripts/test.sh");
-        assert!(output.ends_with(ending), "user {user}: {output}");
+        assert!(output.contains(skipped), "user {user}: {output}");
+    }
+}
+
+#[test]
+fn the_edit_loop_succeeds_only_if_tests_ran_and_passed() {
+    let sandbox = Sandbox::new();
+    sandbox.write("tests/simulation/transcripts/08-example.txt", "");
+    for (passed, exit, expected) in [(1, 0, 0), (1, 101, 101), (0, 0, 2)] {
+        let cargo = format!("echo $*; echo 'test result: ok. {passed} passed'; exit {exit}");
+        sandbox.fake("bin/cargo", &cargo);
+        let (status, output) = sandbox.run("scripts/try.sh 08");
+        assert!(status == Some(expected) && output.contains(" scenarios::s08_\n"), "{output}");
     }
 }
 

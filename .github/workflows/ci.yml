@@ -4,12 +4,16 @@ on:
   push:
     branches: [main]
   pull_request:
+  # These two run the full tier.
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -22,7 +26,6 @@ jobs:
       # The network tests create namespaces and TUN devices, and are skipped without the privilege.
       options: --privileged --init
     env:
-      CARGO_INCREMENTAL: "0"
       RUST_BACKTRACE: "1"
     steps:
       - uses: actions/checkout@v4
@@ -37,4 +40,4 @@ jobs:
       - name: Lint
         run: scripts/lint.sh
       - name: Test
-        run: scripts/test.sh
+        run: scripts/test.sh ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--full' || '' }}

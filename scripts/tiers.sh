@@ -1,0 +1,34 @@
+# shellcheck shell=bash disable=SC2034
+# Sourced by scripts/test.sh: which tests belong to its first tier.
+
+# A Rust test is in the first tier unless its name contains one of these.
+long_rust_tests=(
+  profiles::whole_ranges::
+  profiles::every_rare_situation
+  page::the_page_
+)
+
+# The C and C++ tests of the first tier. Each line has a pattern for their names, and the CMake targets that they need.
+smoke_tests='
+  surface.c_program c_abi_test
+  surface.two_shards_in_one_process two_shards
+  surface.a_receipt_has_three_outcomes receipt_outcomes
+  surface.an_extended_host_ extended_host
+  surface.failover_in_c failover_in_c
+  surface.rust_log_applies log_lines
+  surface.snapshot_and_pause_calls snapshot_calls
+  surface.network_clients_ network_clients
+  surface.exported_symbols
+  surface.hosts_of_earlier_versions_
+  surface.a_host_of_.*_finds_what_it_uses headers_ee264b32 headers_3ac14c7c headers_9b1a0a26
+  surface.dbtest_header_loads_a_snapshot_of_ mako_releases
+  surface.the_example_bank_of_ mako_bank_3ac14c7c mako_bank_9b1a0a26
+  examples.three_replicas_and_one_is_killed_c$ example_c
+  cluster.(steady|mako_model|kill_the_leader_under_load|learner|bad_input|bad_files)$ node own_names
+  snapshots.a_frozen_bank_undoes_ bank_host
+  snapshots.a_frozen_leader_reloads_after_compaction snapshot_host
+  snapshots.an_adopted_database_replaces_all_others snapshot_host
+  snapshots.of_two_drains_ snapshot_host
+  snapshots.rotating_certificates_ snapshot_host
+  shards.a_cluster_on_disk_is_restored_at_one_cut bank_host
+'
