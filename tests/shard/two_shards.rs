@@ -11,7 +11,7 @@ use super::fixture::{shut_down_all, Replica};
 fn one_of_two_shards_stops_without_disturbing_the_other() {
     let layouts = [Layout::new(), Layout::new()];
     let [first, second] =
-        layouts.each_ref().map(|layout| Replica::start_all(&layout, Execution::AfterCommit));
+        layouts.each_ref().map(|layout| Replica::start_all(layout, Execution::AfterCommit));
     first[0].write(0, "first").unwrap();
     second[0].write(0, "second").unwrap();
     first.iter().for_each(|replica| assert_eq!(replica.read(0), ["first"]));

@@ -33,7 +33,7 @@ fn wait_for_status(shard: &Shard, process: &str, holds: impl Fn(&Report) -> bool
         let output = shard.command(&["status", "--json", "-f", &shard.file()]);
         let answers: Vec<Report> = serde_json::from_slice(&output.stdout).unwrap();
         let answer = answers.into_iter().find(|answer| answer.process == process).unwrap();
-        holds(&answer).then_some(()).ok_or(answer)
+        holds(&answer).then_some(()).ok_or(Box::new(answer))
     });
 }
 

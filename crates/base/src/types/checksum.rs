@@ -30,6 +30,12 @@ pub fn xxh3(bytes: &[u8]) -> u64 {
 /// XXH3 of bytes that come in pieces. Allocates nothing.
 pub struct Xxh3(RawHasher<&'static [u8; DEFAULT_SECRET_LENGTH]>);
 
+impl Default for Xxh3 {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Xxh3 {
     /// Of nothing yet.
     pub fn new() -> Self {

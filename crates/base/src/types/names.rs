@@ -48,6 +48,12 @@ impl Drop for Entered {
 /// The table of one shard.
 pub struct Names(Scope);
 
+impl Default for Names {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Names {
     pub fn new() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(1);
