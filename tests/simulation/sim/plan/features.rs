@@ -96,7 +96,7 @@ table! {
             often(850).rule(|it| only_if(it.has(Snapshots) && it.has_any(&[Watermark, Pause]))),
         PeriodicChecks "periodic-checks" => often(300).rule(|it| only_if(it.has(Digests)))
             .apply(|plan, _| plan.timing.check_interval_ms = 2_000),
-        HeavyLoad "heavy-load" => often(150).rule(|it| only_if(!it.has_any(&[Watermark, Careless])))
+        HeavyLoad "heavy-load" => often(150).rule(|it| only_if(!it.has(Careless)))
             .apply(|plan, random| {
                 (plan.load.gap_us, plan.load.burst) = (random.scale(10_000, 80_000), random.scale(1, 12));
                 plan.load.fragment_bytes = random.scale(64, 2_000) as usize;
