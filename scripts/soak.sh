@@ -154,7 +154,7 @@ work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
 # A copy, so that every seed runs on the same code even if the source is rebuilt meanwhile.
 cp "${CARGO_TARGET_DIR:-$root_dir/target}/debug/simulate" "$work/simulate"
-touch "$work/failures" "$work/batches"
+touch "$work/failures" "$work/batches" "$work/records"
 cores=$(nproc)
 batch=50
 began=$(date +%s)
@@ -167,7 +167,7 @@ run_batches() {
         for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank undo cluster doubt promise; do
             [ "$(date +%s)" -lt "$end" ] || return 0
             command=(--profile "$profile" --first "$first" --seeds "$batch")
-            if ! "$work/simulate" "${command[@]}" >"$output" 2>&1; then
+            if ! "$work/simulate" "${command[@]}" --records "$work/records" >"$output" 2>&1; then
                 { echo "-- failed: scripts/simulate.sh ${command[*]}"; cat "$output"; } | tee -a "$work/failures"
             fi
             first=$(( first + cores * batch ))
@@ -185,6 +185,8 @@ done
 for worker in "${workers[@]}"; do
     wait "$worker"
 done
+# One batch is too small to show that a rare exemption or a slow recovery has become more frequent.
+"$work/simulate" --judge "$work/records" || echo "-- failed: all seeds together, as reported above" >>"$work/failures"
 if [ -s "$work/failures" ]; then
     echo "Failures:"
     cat "$work/failures"

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::sim::campaign::Campaign;
 use crate::sim::coverage::{Count, Coverage, Pairs};
 use crate::sim::faults::Fault;
 use crate::sim::plan::{Feature, Plan, Profile, Request};
@@ -20,9 +21,13 @@ fn passed(outcome: Outcome) -> Outcome {
 
 fn holds(profile: Profile, seeds: Range<u64>, counts: &[Count]) -> Coverage {
     let mut total = Coverage::default();
+    let mut campaign = Campaign::default();
     for seed in seeds {
-        total.add(&passed(run(Request::new(seed, profile), Detail::Nothing)).coverage);
+        let outcome = passed(run(Request::new(seed, profile), Detail::Nothing));
+        total.add(&outcome.coverage);
+        campaign.add(outcome.record);
     }
+    assert!(campaign.has_passed(), "{campaign}");
     let missing: Vec<_> = counts.iter().filter(|&&it| total.of(it) == 0).collect();
     assert!(missing.is_empty(), "no {missing:?} in {total}");
     total

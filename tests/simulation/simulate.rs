@@ -6,6 +6,7 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use sim::campaign::{Campaign, Record};
 use sim::coverage::{Count, Coverage, Pairs};
 use sim::faults::Fault;
 use sim::plan::{Choice, Feature, Plan, Profile, Request};
@@ -27,6 +28,10 @@ struct Options {
     /// The file for what the seeds have not reached.
     coverage: Option<String>,
     play: Option<String>,
+    /// The file to which each seed's record is appended.
+    records: Option<String>,
+    /// A file of records to judge as one campaign.
+    judge: Option<String>,
 }
 
 fn main() -> ExitCode {
@@ -43,9 +48,10 @@ fn main() -> ExitCode {
     };
     // A panic of the code under test is reported with its seed.
     std::panic::set_hook(Box::new(|_| {}));
-    let result = match (&options.play, &options.hashes) {
-        (Some(path), _) => play(path),
-        (_, Some(path)) => hash_traces(&options, path),
+    let result = match (&options.play, &options.hashes, &options.judge) {
+        (Some(path), _, _) => play(path),
+        (_, Some(path), _) => hash_traces(&options, path),
+        (_, _, Some(path)) => judge(path),
         _ if options.is_single => run_one(&options),
         _ => run_many(&options),
     };
@@ -65,8 +71,9 @@ fn names<T: Listed>() -> String {
 
 fn usage() -> String {
     format!(
-        "simulate [--seeds N] [--first S] [--minutes M] [--coverage FILE] [--hashes FILE] [CHOICE]\n\
+        "simulate [--seeds N] [--first S] [--minutes M] [--coverage FILE] [--hashes FILE] [--records FILE] [CHOICE]\n\
          simulate --seed S [--transcript FILE] [CHOICE]\n\
+         simulate --judge RECORDS\n\
          simulate --play SCENARIO\n\
          CHOICE: [--profile P] [--with NAME,NAME] [--without NAME,NAME] [--only FAULT,FAULT]\n\n\
          profiles: {}\n\nfeatures: {}\n\nfaults: {}",
@@ -86,6 +93,8 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         hashes: None,
         coverage: None,
         play: None,
+        records: None,
+        judge: None,
     };
     while let Some(name) = arguments.next() {
         let value = arguments.next().ok_or(format!("{name} needs a value"))?;
@@ -114,6 +123,8 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             "--transcript" => options.transcript = Some(value),
             "--hashes" => options.hashes = Some(value),
             "--coverage" => options.coverage = Some(value),
+            "--records" => options.records = Some(value),
+            "--judge" => options.judge = Some(value),
             "--play" => options.play = Some(value),
             _ => return Err(format!("{name} is unknown")),
         }
@@ -135,6 +146,23 @@ fn write(path: &str, text: &str) -> Result<(), String> {
     std::fs::write(path, text).map_err(|error| format!("{path}: {error}"))
 }
 
+/// Appends with a single write, so that several processes can share the file.
+fn append(path: &str, record: &Record) -> Result<(), String> {
+    let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
+    file.and_then(|mut file| file.write_all((record.to_line() + "\n").as_bytes()))
+        .map_err(|error| format!("{path}: {error}"))
+}
+
+fn judge(path: &str) -> Result<bool, String> {
+    let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
+    let mut campaign = Campaign::default();
+    for (number, line) in (1..).zip(text.lines()) {
+        campaign.add(Record::from_line(line).map_err(|error| format!("{path}:{number}: {error}"))?);
+    }
+    println!("{campaign}");
+    Ok(campaign.has_passed())
+}
+
 /// Prints what the commands of a scenario lead to now.
 fn play(path: &str) -> Result<bool, String> {
     let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
@@ -154,9 +182,7 @@ fn run_one(options: &Options) -> Result<bool, String> {
         println!("transcript: {path}");
     }
     println!("features: {:?}\nfaults: {:?}", outcome.features, outcome.faults);
-    if outcome.violation.is_none() {
-        println!("seed {}: all invariants hold; {}", outcome.request.seed, outcome.coverage);
-    }
+    println!("{}\n{}", outcome.coverage, outcome.record);
     Ok(outcome.violation.is_none())
 }
 
@@ -173,10 +199,15 @@ fn run_many(options: &Options) -> Result<bool, String> {
         (Coverage::default(), Pairs::default(), 0, 0);
     let mut awaited = options.coverage.as_ref().map_or(Set::default(), |_| Set::of(Situation::ALL));
     let mut lines = String::new();
+    let mut campaign = Campaign::default();
     for request in options.requests() {
         let mut world = World::new(Plan::new(request), Detail::Nothing);
         world.awaited = awaited;
         let outcome = run_world(world);
+        campaign.add(outcome.record);
+        if let Some(path) = &options.records {
+            append(path, &outcome.record)?;
+        }
         total.add(&outcome.coverage);
         pairs.add(outcome.features, outcome.faults);
         for situation in awaited.iter().filter(|&it| !outcome.awaited.has(it)) {
@@ -198,7 +229,7 @@ fn run_many(options: &Options) -> Result<bool, String> {
         eprintln!();
     }
     let rate = total.simulated_ms as f64 / 1_000.0 / started.elapsed().as_secs_f64();
-    println!("{done} seeds, {failed} failed; {total}; {rate:.0} simulated seconds per second");
+    println!("{total}; {rate:.0} simulated seconds per second");
     let possible = Pairs::possible();
     let missing: Vec<String> = possible
         .all()
@@ -217,7 +248,8 @@ fn run_many(options: &Options) -> Result<bool, String> {
         );
         write(path, &(lines + &missing.concat()))?;
     }
-    Ok(failed == 0)
+    println!("{campaign}");
+    Ok(campaign.has_passed())
 }
 
 /// Writes a line for each seed. It changes if any event, delivery or fault differs, or occurs at

@@ -7,12 +7,14 @@
 //! - `host/`: the applications
 //! - `faults/`, `operator/`: what happens to them
 //! - `checks/`: what must hold
+//! - `campaign/`: what must hold for many seeds together
 //! - `coverage.rs`, `situations.rs`: what the runs have reached
 //! - `transcript.rs`: scripted runs
 
 #[macro_use]
 pub mod table;
 
+pub mod campaign;
 pub mod checks;
 pub mod condense;
 pub mod coverage;

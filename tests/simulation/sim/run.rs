@@ -2,7 +2,9 @@
 
 use std::panic::{catch_unwind, AssertUnwindSafe};
 
-use super::checks::{core, promise, recovery, Checked, Violation};
+use super::campaign::{Record, Verdict};
+use super::checks::exemptions::Exemption;
+use super::checks::{core, ensure, promise, recovery, Checked, Violation};
 use super::coverage::Coverage;
 use super::faults::{self, Fault};
 use super::operator;
@@ -18,6 +20,7 @@ pub const NOTHING_PANICS: &str = "nothing panics";
 pub struct Outcome {
     pub request: Request,
     pub violation: Option<Violation>,
+    pub record: Record,
     pub trace: String,
     pub coverage: Coverage,
     pub features: Set<Feature>,
@@ -50,8 +53,20 @@ pub fn run_world(mut world: World) -> Outcome {
     }
     let simulated_ms = world.now() / 1_000 * u64::from(world.cx.plan.shards);
     world.cx.coverage.simulated_ms = simulated_ms;
+    let verdict = match violation {
+        Some(_) => Verdict::Failed,
+        None if world.cx.is_audited => Verdict::Passed,
+        None => Verdict::Inconclusive,
+    };
+    let request = world.cx.plan.request;
     Outcome {
-        request: world.cx.plan.request,
+        request,
+        record: Record {
+            request,
+            verdict,
+            exemptions: world.cx.exemptions(),
+            settling: world.cx.settling,
+        },
         violation,
         trace: world.cx.trace.text().to_owned(),
         features: world.cx.plan.features,
@@ -72,7 +87,12 @@ pub fn play(world: &mut World) -> Checked {
         promise::check(world)?;
     }
     if world.cx.plan.faults.has(Fault::RollBack) && faults::roll_back(world)? {
+        world.cx.exempt(Exemption::RolledBack);
         return Ok(());
     }
-    recovery::finish(world)
+    recovery::finish(world)?;
+    let is_exempt = world.cx.exemptions().iter().any(|it| it.row().skips_audit);
+    ensure(world.cx.is_audited || is_exempt, "only an exemption skips the final audit", || {
+        world.summary()
+    })
 }

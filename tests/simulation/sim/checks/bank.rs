@@ -3,6 +3,7 @@
 use mako_raft::ids::{Level, ProcessId};
 use mako_raft::types::snapshot::DatabaseState;
 
+use super::exemptions::Exemption;
 use super::{ensure, formats, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::operator::status;
@@ -20,7 +21,9 @@ pub(super) fn check_floor(world: &mut World, id: LifeId) -> Checked {
     let (before, database_use) = (applier.floor.published(), applier.database_use());
     applier.floor.publish(life.replica.replay_floor(), database_use)?;
     let shard = &world.cx.shards[life.shard];
-    if shard.has_wrong_replay || !shard.audit.follows(life.lineage) {
+    if world.cx.exempt_if(shard.has_wrong_replay, Exemption::WrongDatabase)
+        || !shard.audit.follows(life.lineage)
+    {
         return Ok(());
     }
     applier.floor.check_contents(before, bank.accounts.database(), &shard.audit)
@@ -118,6 +121,9 @@ pub(super) fn check_difference_is_reported(world: &mut World, shard: usize) -> C
     let is_forgotten = world.cx.shards[shard].level < Level::ORIGINS
         && !world.cx.plan.is_durable()
         && !world.incarnations(shard).any(|it| it.is_alive() && it.seen.has_recorded_difference);
+    let known = &world.cx.shards[shard];
+    let is_unknowable = known.has_confirmed_error || known.has_seen_difference && is_forgotten;
+    world.cx.exempt_if(is_unknowable && known.has_wrong_replay, Exemption::UnknowableDifference);
     world.cx.shards[shard].has_seen_difference &= !is_forgotten;
     let is_known = world.cx.shards[shard].knows_error() && world.cx.shards[shard].is_tolerated;
     let is_hidden = is_known && world.running(shard).any(is_wrong) && status::is_zero(world, shard);

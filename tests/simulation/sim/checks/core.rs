@@ -14,7 +14,9 @@ use mako_raft::types::snapshot::{Activity, DatabaseState};
 use raft::eraftpb::Entry;
 
 use super::completeness::has_complete_database;
+use super::exemptions::Exemption;
 use super::recovery::ledger::{can_save, can_save_as_leader};
+use super::settling::Phase;
 use super::{ensure, reads, tolerance, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::{self, Fault, Scope};
@@ -51,7 +53,10 @@ pub fn check(world: &mut World) -> Checked {
     // The sizes of the Raft logs are scaled down, so the hosts of a working core are fast.
     let plan = &mut world.cx.plan;
     (plan.table_us, plan.apply_us) = (plan.table_us.min(20_000), plan.apply_us.min(1_000));
-    let Some(core) = await_core(world)? else { return Ok(()) };
+    let Some(core) = await_core(world)? else {
+        world.cx.exempt(Exemption::NoCore);
+        return Ok(());
+    };
     world.cx.note(|| format!("the core is {core:?}"));
     let is_on = Rc::new(Cell::new(true));
     let is_intermittent = infect(world, &core, &is_on)?;
@@ -68,7 +73,7 @@ pub fn check(world: &mut World) -> Checked {
     if serves {
         check_compaction(world, &core)?;
     }
-    world.cx.count(Count::CoreTested);
+    world.cx.count_if(serves, Count::CoreTested);
     is_on.set(false);
     Ok(())
 }
@@ -128,18 +133,19 @@ fn attracts_leadership(world: &World, machine: MachineId) -> bool {
 
 /// Whether a fault may stay beside this core.
 fn may_stay(world: &World, core: &[MachineId], scope: &Scope) -> bool {
-    let is_current = !world.has_earlier_release();
+    let is_current =
+        || !world.cx.exempt_if(world.has_earlier_release(), Exemption::SparedEarlierRelease);
     match *scope {
         Scope::Shard => false,
         Scope::Drain(machine) => {
-            is_current || !core.contains(&machine) || world.cx.plan.has(Feature::Snapshots)
+            !core.contains(&machine) || world.cx.plan.has(Feature::Snapshots) || is_current()
         }
         Scope::Process(machine) | Scope::Inside(machine) | Scope::Line(machine) => {
             !core.contains(&machine)
         }
         Scope::Paths(ref paths) => paths.iter().all(|&(a, b)| {
             let is_between_shards = world.machines[a].shard != world.machines[b].shard;
-            !(core.contains(&a) && core.contains(&b)) && (is_current || !is_between_shards)
+            !(core.contains(&a) && core.contains(&b)) && (!is_between_shards || is_current())
         }),
     }
 }
@@ -212,7 +218,7 @@ fn loads(world: &World) -> Vec<u64> {
 /// Runs until the last [`WINDOW_SECONDS`] were good enough. Returns false if the core cannot serve.
 fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Result<bool, Violation> {
     let mut window = VecDeque::new();
-    for _ in 0..settle_ms / 1_000 {
+    for seconds in 1..=settle_ms / 1_000 {
         let served =
             |world: &World| world.cx.shards.iter().map(|it| it.served_us).collect::<Vec<_>>();
         let before = served(world);
@@ -230,15 +236,17 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Resul
         ));
         if window.len() == WINDOW_SECONDS {
             if 10 * window.iter().filter(|it| it.0).count() >= 9 * WINDOW_SECONDS {
+                world.cx.settling.record(Phase::Core, 1_000 * (seconds - WINDOW_SECONDS as u64));
                 return check_traffic(world, core, &window[0].1).map(|()| true);
             }
             window.pop_front();
         }
     }
     let is_impossible = |shard| {
-        has_blocked_last_spare(world, core, shard)
-            || has_lost_database(world, core, shard)
-            || has_only_right_database_hung(world, core, shard)
+        let cx = &world.cx;
+        cx.exempt_if(has_blocked_last_spare(world, core, shard), Exemption::BlockedLastSpare)
+            || cx.exempt_if(has_lost_database(world, core, shard), Exemption::AbandonedCore)
+            || cx.exempt_if(has_only_right_database_hung(world, core, shard), Exemption::HungLeader)
     };
     if world.shards().any(is_impossible) {
         return Ok(false);
@@ -323,8 +331,8 @@ fn check_memory(world: &World, core: &[MachineId]) -> Checked {
     let full = core
         .iter()
         .filter_map(|&it| world.process(it))
-        .filter(is_bounded)
-        .find(is_full)
+        .filter(is_full)
+        .find(|it| !world.cx.exempt_if(!is_bounded(it), Exemption::MemoryAtLevel0))
         .map(|it| (it.machine, it.status.log_bytes));
     ensure(full.is_none(), MEMORY_IS_BOUNDED, || format!("{full:?}"))
 }
@@ -374,6 +382,7 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
         })
     };
     if world.shards().any(is_held_at_level_0) {
+        world.cx.exempt(Exemption::CompactionAtLevel0);
         return Ok(());
     }
     let is_saving =
@@ -410,6 +419,7 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
             lives()
                 .any(|it| it.shard == shard && can_save(world, it) && grows(it) && is_preferred(it))
         };
+        let mut is_exempt = false;
         let is_late = |&(&it, &end): &(&MachineId, &u64)| {
             // Only its reports show where its log starts, and it sends none while it is alone.
             let has_compacted = world.machines[it].disk().compactions() > compactions[&it] + 1;
@@ -419,13 +429,16 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
                 } else {
                     it.holdings.start > end
                 };
-                !is_compacted && has_source(it.shard) && grows(it)
+                let can_compact = has_source(it.shard) && grows(it);
+                is_exempt |= !is_compacted && !can_compact;
+                !is_compacted && can_compact
             })
         };
-        core.iter()
-            .zip(&ends)
-            .find(is_late)
-            .map_or(Ok(()), |(it, end)| Err(format!("p{it} still has entry {end}")))
+        if let Some((it, end)) = core.iter().zip(&ends).find(is_late) {
+            return Err(format!("p{it} still has entry {end}"));
+        }
+        world.cx.exempt_if(is_exempt, Exemption::NoCompactionSource);
+        Ok(())
     })?;
     if is_full(world) {
         report_free_space(world, core, None);

@@ -11,6 +11,7 @@ use mako_raft::types::snapshot::{Activity, Progress};
 use raft::eraftpb::{Message, MessageType};
 
 use super::completeness::Completeness;
+use super::exemptions::Exemption;
 use super::recovery::ledger::can_save_as_leader;
 use super::{durability, ensure, snapshots, Checked};
 use crate::sim::plan::Feature;
@@ -151,7 +152,7 @@ pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
         // It keeps what it leads with when it is deposed.
         holdings.acknowledge(status.term.0, status.last.0);
     }
-    if !shard.is_tolerated || shard.has_lost_majority {
+    if !shard.is_tolerated || world.cx.exempt_if(shard.has_lost_majority, Exemption::LostMajority) {
         return Ok(());
     }
     if world.cx.plan.has(Feature::Snapshots) && !status.is_witness {
@@ -189,8 +190,11 @@ fn check_claim(world: &mut World, id: LifeId) -> Checked {
     let (now, life) = (world.now(), &mut world.lives[id]);
     let marks = &mut life.holdings.marks;
     // A member that has returned from an old copy has less than it had said.
-    let Some(survives) =
-        life.status.survives.filter(|_| !world.cx.shards[life.shard].has_forgotten)
+    let has_forgotten = world.cx.shards[life.shard].has_forgotten;
+    let Some(survives) = life
+        .status
+        .survives
+        .filter(|_| !world.cx.exempt_if(has_forgotten, Exemption::ForgottenEntries))
     else {
         marks.clear();
         return Ok(());

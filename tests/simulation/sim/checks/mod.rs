@@ -8,6 +8,7 @@
 //! - `promise.rs`, `core.rs`, `loss.rs`: exit status 0, a working core, and lost data
 //! - `recovery/`: the end of every run
 //! - `tolerance.rs`: what may be lost without breaking a promise
+//! - `exemptions.rs`, `settling.rs`: what a run has not checked, and how long it has waited
 
 pub mod account;
 pub mod audit;
@@ -17,6 +18,7 @@ pub mod core;
 pub mod databases;
 pub mod durability;
 pub mod excuses;
+pub mod exemptions;
 pub mod floor;
 pub mod formats;
 pub mod history;
@@ -28,6 +30,7 @@ pub mod outputs;
 pub mod promise;
 pub mod reads;
 pub mod recovery;
+pub mod settling;
 pub mod snapshots;
 pub mod tolerance;
 pub mod transfers;

@@ -10,6 +10,8 @@ use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::WaitsFor;
 use mako_raft::types::snapshot::DatabaseState;
 
+use super::exemptions::Exemption;
+use super::settling::Phase;
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::faults::{self, Fault, Scope, Struck};
@@ -44,7 +46,8 @@ pub fn check(world: &mut World) -> Checked {
         faults::strike_for_good(world, target)?;
     }
     world.keep_faults(|world, scope| {
-        !(matches!(scope, Scope::Paths(_)) && world.has_earlier_release())
+        let is_unreported = matches!(scope, Scope::Paths(_)) && world.has_earlier_release();
+        !world.cx.exempt_if(is_unreported, Exemption::SparedEarlierRelease)
     });
     world.run_ms(DETECTION_MS)?;
     let shard = world.cx.random.below(world.cx.shards.len());
@@ -104,14 +107,18 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
     world.wipe(victim);
     operator::refresh_file(world, victim);
     let has_waited = watch_wait(world, shard, awaited);
+    let began_us = world.now();
     match await_failover(world) {
         Err(it) if it.check == FAILS_OVER && is_unforeseen(world, victim, &known_us) => {
-            return Ok(())
+            world.cx.exempt(Exemption::UnforeseenFrameLoss);
+            return Ok(());
         }
         Err(it) if it.check == FAILS_OVER && is_paced_by_second_voter(world, shard) => {
-            return Ok(())
+            world.cx.exempt(Exemption::SlowSecondVoter);
+            return Ok(());
         }
         Err(it) if it.check == FAILS_OVER && has_hidden_its_backlog(world, shard) => {
+            world.cx.exempt(Exemption::HiddenBacklog);
             // The slow replay is the only excuse, so the shard must serve as soon as that ends.
             for id in world.members(shard) {
                 world.machines[id].defects.replay_us = None;
@@ -119,12 +126,15 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
             await_failover(world)?;
         }
         Err(it) if it.check == FAILS_OVER && has_waited.get() => {
+            world.cx.exempt(Exemption::AwaitedMember);
             world.run_ms(world.cx.plan.timing.slow_member_ms.saturating_sub(MARGIN_MS))?;
             await_failover(world)?;
         }
         result => result?,
     }
+    world.cx.settled(Phase::Failover, began_us);
     if !is_promised {
+        world.cx.exempt(Exemption::NoRebuild);
         return Ok(());
     }
     // A replay that is barely faster than the load would take very long.
@@ -237,7 +247,9 @@ pub fn await_failover(world: &mut World) -> Checked {
     let has_continued = leaders(world) == before
         && !before.contains(&None)
         && world.cx.shards.iter().zip(served).all(|(it, us)| it.served_us > us);
-    ensure(is_in_time || has_continued, FAILS_OVER, || {
-        format!("after {} ms: {}", (world.now() - began_us) / 1_000, world.summary())
-    })
+    ensure(
+        is_in_time || world.cx.exempt_if(has_continued, Exemption::PacedLeader),
+        FAILS_OVER,
+        || format!("after {} ms: {}", (world.now() - began_us) / 1_000, world.summary()),
+    )
 }

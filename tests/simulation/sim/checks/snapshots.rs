@@ -14,6 +14,7 @@ use mako_raft::types::snapshot::{
 
 use super::completeness::adoption_ahead;
 use super::excuses::Exposure;
+use super::exemptions::Exemption;
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::host::table::{Effect, Table};
@@ -97,8 +98,10 @@ pub(super) fn check_database(world: &mut World, id: LifeId) -> Checked {
     })?;
     // Each equals a replay apart from what was excused, so that has to be the same.
     let adoption = adoption_ahead(world, life);
+    let is_unmarked = world.shard_of(life).clean.has_unmarked_snapshot;
+    world.cx.exempt_if(is_unmarked, Exemption::UnmarkedSnapshot);
     let shard = &mut world.cx.shards[life.shard];
-    let is_compared = shard.log.must_agree() && !shard.clean.has_unmarked_snapshot;
+    let is_compared = shard.log.must_agree() && !is_unmarked;
     let Some(lineage) = life.lineage.filter(|_| is_compared) else { return Ok(()) };
     let tables = (0..world.cx.plan.partitions).map(|partition| ledger.delivered_table(partition));
     let (own, entry) =

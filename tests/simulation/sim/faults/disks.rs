@@ -3,6 +3,7 @@
 use super::processes::{available, crash, restart_later};
 use super::{Fault, Scope, Struck};
 use crate::sim::checks::ensure;
+use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::tolerance::{may_crash, may_lose, others_have_all_of};
 use crate::sim::coverage::Count;
 use crate::sim::operator;
@@ -134,7 +135,9 @@ pub fn roll_back(world: &mut World) -> Struck {
     // In an earlier release, a replica that contradicts its leader goes on.
     let is_harmless = !plan.may_compact() && !plan.has(Feature::Watermark);
     if !operator::complete(world)?
-        || plan.shards == 1 && !is_harmless && world.has_earlier_release()
+        || plan.shards == 1
+            && !is_harmless
+            && world.cx.exempt_if(world.has_earlier_release(), Exemption::SparedEarlierRelease)
         || !operator::leave(world)?
         || !operator::await_service(world)?
     {

@@ -3,6 +3,7 @@
 use super::disks::with_defect;
 use super::processes::freeze_for;
 use super::{Scope, Struck};
+use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::recovery::bank;
 use crate::sim::checks::Checked;
 use crate::sim::host::bank::{Activity, Bank};
@@ -139,6 +140,7 @@ pub fn retry_refused_log(world: &mut World, machine: MachineId) -> Struck {
 fn await_with_help(world: &mut World, holds: fn(&mut World) -> bool) -> Checked {
     let had_load = world.cx.has_load;
     if world.cx.plan.has(Feature::SmallSpill) && !world.poll(LIVENESS_MS, holds)? {
+        world.cx.exempt(Exemption::PausedLoad);
         world.cx.has_load = false;
         bank::adopt_last_databases(world);
     }

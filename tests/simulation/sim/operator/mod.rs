@@ -23,7 +23,9 @@ use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
 
 use super::checks::audit::DATABASES_ARE_EQUAL;
 use super::checks::bank::{is_wrong, WRONG_IS_REPORTED};
+use super::checks::exemptions::Exemption;
 use super::checks::recovery::bank::adopt_last_databases;
+use super::checks::settling::Phase;
 use super::checks::{ensure, reads, tolerance, Checked, Violation};
 use super::coverage::Count;
 use super::faults::{self, Fault, Scope, Struck};
@@ -59,7 +61,8 @@ pub fn deploy(world: &mut World) -> Checked {
             world.machines.iter().all(|it| it.process.is_some_and(|it| world.lives[it].has_seat()))
         })?;
         let is_closed = world.shards().any(|shard| software::admits_nobody(world, shard));
-        ensure(is_whole || is_closed, "a new shard has all its members", || world.summary())?;
+        let holds = is_whole || world.cx.exempt_if(is_closed, Exemption::ClosedFirstRelease);
+        ensure(holds, "a new shard has all its members", || world.summary())?;
     }
     Ok(())
 }
@@ -160,14 +163,24 @@ pub fn is_idle(world: &World) -> bool {
 /// Once the faults have stopped, completes every procedure and the upgrades that the shard needs.
 /// Returns false if the manual says that this is impossible.
 pub fn complete(world: &mut World) -> Struck {
+    let began_us = world.now();
+    let is_complete = await_procedures(world)?;
+    if is_complete && world.now() > began_us {
+        world.cx.settled(Phase::Procedures, began_us);
+    }
+    Ok(is_complete)
+}
+
+fn await_procedures(world: &mut World) -> Struck {
     let is_done = |world: &mut World| software::upgrade_blocking(world) & is_idle(world);
     if world.poll(LIVENESS_MS / 3, is_done)? {
         return Ok(true);
     }
-    if world
-        .shards()
-        .any(|shard| software::is_stuck(world, shard) || moving::is_stuck(world, shard))
-    {
+    let is_stuck = |shard| {
+        world.cx.exempt_if(software::is_stuck(world, shard), Exemption::StuckUpgrade)
+            || world.cx.exempt_if(moving::is_stuck(world, shard), Exemption::StuckMove)
+    };
+    if world.shards().any(is_stuck) {
         return Ok(false);
     }
     if world.cx.plan.has(Feature::Watermark) {
@@ -176,7 +189,8 @@ pub fn complete(world: &mut World) -> Struck {
         world.shards().for_each(|shard| members::restart_diverged_leader(world, shard));
     }
     // With little space to spill, a rebuild may need a pause of the load, and the replicas say so.
-    world.cx.has_load = !world.cx.plan.has(Feature::SmallSpill);
+    world.cx.has_load =
+        !world.cx.exempt_if(world.cx.plan.has(Feature::SmallSpill), Exemption::PausedLoad);
     world.expect("upgrades and changes of members complete", is_done)?;
     world.cx.has_load = true;
     Ok(true)
@@ -189,6 +203,7 @@ pub fn pause_load_for_rebuild(world: &mut World) -> Struck {
     if !world.cx.plan.has(Feature::SmallSpill) || is_whole(world) {
         return Ok(false);
     }
+    world.cx.exempt(Exemption::PausedLoad);
     let had_load = std::mem::take(&mut world.cx.has_load);
     let is_rebuilt = world.poll(LIVENESS_MS, is_whole)?;
     world.cx.has_load = had_load;
@@ -206,7 +221,8 @@ pub fn leave(world: &mut World) -> Struck {
         }
     }
     world.is_operator_away = true;
-    Ok(world.cx.shards.iter().all(|it| it.is_tolerated && !it.has_wrong_replay))
+    let is_needed = world.cx.shards.iter().any(|it| !it.is_tolerated || it.has_wrong_replay);
+    Ok(!world.cx.exempt_if(is_needed, Exemption::OperatorNeeded))
 }
 
 /// Returns whether every shard acknowledges a new transaction soon, with all its members.

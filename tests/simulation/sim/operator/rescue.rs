@@ -8,6 +8,7 @@ use mako_raft::ids::LogIndex;
 use mako_raft::replica::RestoreOrder;
 
 use crate::sim::checks::completeness::{has_complete_database, may_be_witness};
+use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::tolerance::{blank_voters, may_crash};
 use crate::sim::checks::{ensure, Checked};
 use crate::sim::faults::links::{around, block, disconnect, unblock};
@@ -212,7 +213,10 @@ impl Rescue {
                 && self.has_leader(world)
         };
         let survivor = world.process(self.survivor);
-        let is_excused = survivor.is_some_and(|it| self.was_outrun(world, it) || leads_alone(it));
+        let is_excused = survivor.is_some_and(|it| {
+            world.cx.exempt_if(self.was_outrun(world, it), Exemption::OutrunSurvivor)
+                || world.cx.exempt_if(leads_alone(it), Exemption::ClosedFirstRelease)
+        });
         world.cx.shards[SHARD].exceed_tolerance();
         ensure(is_excused, "the operator's command takes effect", || {
             format!("{self:?}: {}", world.summary())

@@ -51,7 +51,7 @@ impl Choice {
         Ok(choice)
     }
 
-    fn list(self) -> String {
+    pub fn list(self) -> String {
         let names = self.features.names().chain(self.faults.names());
         names.collect::<Vec<_>>().join(",")
     }

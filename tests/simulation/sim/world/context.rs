@@ -1,5 +1,6 @@
 //! What the threads of all processes share, and what the simulator knows about each shard.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use mako_raft::ids::Level;
@@ -10,8 +11,10 @@ use super::schedule::Schedule;
 use super::MachineId;
 use crate::sim::checks::audit::Audit;
 use crate::sim::checks::durability::PowerFailures;
+use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::history::History;
 use crate::sim::checks::log::CommittedLog;
+use crate::sim::checks::settling::{Phase, SettlingTimes};
 use crate::sim::checks::snapshots::CleanDatabases;
 use crate::sim::checks::transfers::{Part, Transfers};
 use crate::sim::coverage::{Count, Coverage};
@@ -19,6 +22,7 @@ use crate::sim::host::bank::teller::Message;
 use crate::sim::host::bank::Activity;
 use crate::sim::plan::{Feature, Plan};
 use crate::sim::random::Random;
+use crate::sim::table::Set;
 use crate::sim::trace::Trace;
 
 /// The process whose thread is running, or has run last.
@@ -35,6 +39,11 @@ pub struct Context {
     pub random: Random,
     pub trace: Trace,
     pub coverage: Coverage,
+    /// In a cell, because most checks only read the world.
+    pub(super) exemptions: Cell<Set<Exemption>>,
+    pub settling: SettlingTimes,
+    /// The final audit of the databases has run.
+    pub is_audited: bool,
     pub here: Place,
     pub shards: Vec<Shard>,
     pub transfers: Transfers,
@@ -173,6 +182,28 @@ impl Context {
 
     pub fn count_if(&mut self, has_occurred: bool, event: Count) {
         self.coverage.count_if(has_occurred, event);
+    }
+
+    /// Records that a check was skipped, or has accepted less than usual.
+    pub fn exempt(&self, exemption: Exemption) {
+        self.exemptions.set(self.exemptions().with(exemption));
+    }
+
+    /// Returns `applies`. Call it last in a condition, so that it counts only if it was needed.
+    pub fn exempt_if(&self, applies: bool, exemption: Exemption) -> bool {
+        if applies {
+            self.exempt(exemption);
+        }
+        applies
+    }
+
+    pub fn exemptions(&self) -> Set<Exemption> {
+        self.exemptions.get()
+    }
+
+    /// Records that `phase` ends now.
+    pub fn settled(&mut self, phase: Phase, began_us: u64) {
+        self.settling.record(phase, (self.now() - began_us) / 1_000);
     }
 
     /// Whether a callback fails or is late this time.

@@ -6,6 +6,8 @@ use mako_raft::types::snapshot::DatabaseState;
 use super::has_all_members;
 use crate::sim::checks::audit::DATABASES_ARE_EQUAL;
 use crate::sim::checks::bank::is_wrong;
+use crate::sim::checks::exemptions::Exemption;
+use crate::sim::checks::settling::Phase;
 use crate::sim::checks::{ensure, floor, formats, tolerance, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::host::bank::database::Database;
@@ -26,11 +28,13 @@ const ADOPTION_US: u64 = 30_000_000;
 pub(super) fn finish(world: &mut World) -> Checked {
     for shard in world.shards() {
         if world.cx.shards[shard].has_wrong_replay && !repair_difference(world, shard)? {
+            world.cx.exempt(Exemption::UnseenWrongReplay);
             return Ok(());
         }
     }
+    let began_us = world.now();
     if !await_service(world, ADOPT_AFTER_MS)? {
-        if is_beyond_repair(world) {
+        if world.cx.exempt_if(is_beyond_repair(world), Exemption::DivergedSmallShard) {
             return Ok(());
         }
         adopt_last_databases(world);
@@ -40,10 +44,11 @@ pub(super) fn finish(world: &mut World) -> Checked {
     world.cx.shards[0].activities.fill(Activity::Idle);
     world.run_ms(300)?;
     world.cx.has_load = false;
-    if is_beyond_repair(world) {
+    if world.cx.exempt_if(is_beyond_repair(world), Exemption::DivergedSmallShard) {
         return Ok(());
     }
     world.await_within("every replica recovers", LIVENESS_MS, |it| is_healthy(it))?;
+    world.cx.settled(Phase::Recovery, began_us);
     world.expect("the leaders gather", |it| have_gathered(it))?;
     world.expect("promises release every transaction", |world| {
         let waits = |it: &Process| {
@@ -58,6 +63,7 @@ pub(super) fn finish(world: &mut World) -> Checked {
         is_healthy(world).is_ok() && world.all_running().all(is_equal)
     })?;
     audit(world)?;
+    world.cx.is_audited = true;
     if world.cx.plan.shards > 1 {
         await_lasting_epoch(world)?;
     }
@@ -171,6 +177,7 @@ pub fn adopt_last_databases(world: &mut World) {
         {
             let is_accepted = operator::adopt(world, machine);
             world.cx.count_if(is_accepted, Count::LastSourceLost);
+            world.cx.exempt_if(is_accepted, Exemption::AdoptedBank);
         }
     }
 }
@@ -182,6 +189,8 @@ fn audit(world: &World) -> Checked {
     }
     let databases: Vec<_> =
         world.shards().filter_map(|shard| world.running(shard).next()).map(database).collect();
+    let is_partial = world.cx.transfers.allows_partial && databases.len() > 1;
+    world.cx.exempt_if(is_partial, Exemption::PartialTransfers);
     world.cx.transfers.check(&databases)?;
     if world.cx.is_planned {
         world.cx.transfers.check_nothing_dropped(&databases)?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use mako_raft::replica::output::{Gate, Role};
 use mako_raft::types::members::MemberTable;
 
+use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::lineages::HALT_US;
 use crate::sim::checks::{ensure, Checked, Violation};
 use crate::sim::operator::{self, careless};
@@ -41,6 +42,7 @@ pub fn run(world: &mut World) -> Checked {
     // Otherwise the losses may have taken the last database, or left replicas that contradict each other.
     let plan = &world.cx.plan;
     if plan.may_compact() || plan.has(Feature::Watermark) || world.cx.shards[SHARD].has_forgotten {
+        world.cx.exempt(Exemption::NoCleanup);
         return world.run_ms(3_000);
     }
     resume_halted_lineage(world)?;

@@ -7,6 +7,8 @@ use mako_raft::types::snapshot::{DatabaseState, OnStepDown, RequestState};
 use super::has_all_members;
 use crate::sim::checks::completeness::{has_complete_database, may_be_witness};
 use crate::sim::checks::excuses::{has_cause_for_reports, promise_of};
+use crate::sim::checks::exemptions::Exemption;
+use crate::sim::checks::settling::Phase;
 use crate::sim::checks::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::operator;
@@ -22,14 +24,31 @@ pub const SETTLE_MS: u64 = 30_000;
 const PROBE_MS: u64 = 5_000;
 
 pub(super) fn finish(world: &mut World) -> Checked {
+    let began_us = world.now();
     await_health(world)?;
+    world.cx.settled(Phase::Recovery, began_us);
     await_compaction(world)?;
     world.cx.has_load = false;
     // After pauses that have timed out under load, the leader delays the next one by up to this.
     let ms = SETTLE_MS + 32 * world.cx.plan.timing.pause_timeout_ms;
     world.await_within("streams are equal when submissions stop", ms, |it| is_settled(it))?;
     probe(world)?;
-    adopt_if_needed(world)
+    adopt_if_needed(world)?;
+    world.cx.is_audited = true;
+    // The waits above accept these states, which count only if they remain.
+    let is_incomplete = |it: &Process| it.status.is_witness || state(it) == DatabaseState::Diverged;
+    world.cx.exempt_if(world.running(SHARD).any(is_incomplete), Exemption::IncompleteLedger);
+    let is_passed_over = preferred(world).is_some_and(|it| !it.is_announced());
+    world.cx.exempt_if(is_passed_over, Exemption::UnfitPreferred);
+    Ok(())
+}
+
+/// The replica that the files prefer, unless a command has overridden them.
+fn preferred(world: &World) -> Option<&Process> {
+    let shard = &world.cx.shards[SHARD];
+    let is_unchanged =
+        !shard.has_new_preference && shard.table.is_seed() && !shard.has_lost_majority;
+    world.running(SHARD).find(|it| is_unchanged && world.cx.plan.preferred == Some(it.me))
 }
 
 pub fn await_health(world: &mut World) -> Checked {
@@ -46,11 +65,6 @@ pub fn is_healthy(world: &World) -> Result<(), String> {
     if !leader.is_announced() || leader.gate() != Gate::Open {
         return Err(format!("the leader's gate is {:?}", leader.gate()));
     }
-    let shard = &world.cx.shards[SHARD];
-    let is_unchanged =
-        !shard.has_new_preference && shard.table.is_seed() && !shard.has_lost_majority;
-    let preferred =
-        world.running(SHARD).find(|it| is_unchanged && world.cx.plan.preferred == Some(it.me));
     // Each of these reports has a cause.
     let is_excused = |it: &Process| {
         let is_diverged = it.host.saving_ledger().is_some() && state(it) == DatabaseState::Diverged;
@@ -58,7 +72,7 @@ pub fn is_healthy(world: &World) -> Result<(), String> {
         let is_unfit = it.status.lost_accepted || it.status.is_witness || should_load(it);
         is_unfit || is_diverged || is_avoided
     };
-    match preferred.filter(|it| it.id != leader.id && !is_excused(it)) {
+    match preferred(world).filter(|it| it.id != leader.id && !is_excused(it)) {
         Some(preferred) => {
             Err(format!("p{} leads instead of p{}", leader.machine, preferred.machine))
         }
@@ -169,8 +183,8 @@ fn await_compaction(world: &mut World) -> Checked {
         world.members(SHARD).into_iter().map(|it| (it, compactions(world, it))).collect();
     world.await_within("logs on disk are compacted", LIVENESS_MS, |world| {
         let has_source = world.running(SHARD).any(|it| can_save(world, it));
-        let late =
-            before.iter().find(|&&(id, count)| has_source && compactions(world, id) == count);
+        let late = before.iter().find(|&&(id, count)| compactions(world, id) == count);
+        let late = late.filter(|_| !world.cx.exempt_if(!has_source, Exemption::NoCompactionSource));
         late.map_or(Ok(()), |(id, _)| {
             Err(format!("p{id} has not compacted although a source exists"))
         })
@@ -243,6 +257,7 @@ fn adopt_if_needed(world: &mut World) -> Checked {
             } else if world.cx.plan.is_durable() {
                 world.kill(id, "its database needs a restart");
             } else {
+                world.cx.exempt(Exemption::IncompleteLedger);
                 return Ok(());
             }
             operator::reinstall(world, id);

@@ -11,6 +11,7 @@ pub mod ledger;
 mod shutdown;
 
 use super::Checked;
+use crate::sim::checks::exemptions::Exemption;
 use crate::sim::plan::Feature;
 use crate::sim::world::World;
 use crate::sim::{faults, operator};
@@ -18,6 +19,7 @@ use crate::sim::{faults, operator};
 pub fn finish(world: &mut World) -> Checked {
     faults::stop(world);
     if world.cx.shards.iter().any(|it| !it.is_tolerated) {
+        world.cx.exempt(Exemption::BeyondTolerance);
         return cleanup::run(world);
     }
     if !operator::complete(world)? {

@@ -1,0 +1,198 @@
+//! Every case in which a check is skipped, or accepts less than it usually demands.
+//!
+//! A check calls `Context::exempt` when it uses one. A condition that only says which hosts or
+//! settings a check is about, or that allows for a message on its way, is part of that check.
+
+/// The seeds that have drawn all these features and faults, and none of those with a `!`, and the
+/// percentage of them that may use the exemption.
+pub type Group = (&'static str, u64);
+
+/// The ceiling for the seeds that are in none of an exemption's groups.
+pub const OTHER_SEEDS: Group = ("", 1);
+
+pub struct Row {
+    /// What was not checked, and why.
+    pub reason: &'static str,
+    /// The run ends without the final audit, so it is inconclusive.
+    pub skips_audit: bool,
+    /// A seed belongs to the first group that matches it. A ceiling of 100 means that the draw
+    /// alone can be a sufficient cause.
+    pub groups: &'static [Group],
+}
+
+fn no_audit(groups: &'static [Group], reason: &'static str) -> Row {
+    Row { reason, skips_audit: true, groups }
+}
+
+fn partial(groups: &'static [Group], reason: &'static str) -> Row {
+    Row { reason, skips_audit: false, groups }
+}
+
+table! {
+    pub enum Exemption -> Row {
+        // The final audit.
+
+        BeyondTolerance "beyond-tolerance" => no_audit(
+            &[("reckless", 100)],
+            "more was lost than the shard tolerates, so committed logs need not survive",
+        ),
+        RolledBack "rolled-back" => no_audit(
+            &[("roll-back", 100)],
+            "a majority returned from old copies, so the loss only has to be reported",
+        ),
+        StuckUpgrade "stuck-upgrade" => no_audit(
+            &[("first-release few-voters", 100), ("first-release", 20)],
+            "a shard in memory can neither spare a process for its upgrade nor be backed up",
+        ),
+        StuckMove "stuck-move" => no_audit(
+            &[("move", 10)],
+            "a change of the files needs a restart of the last database, or overtook the bootstrap",
+        ),
+        UnseenWrongReplay "unseen-wrong-replay" => no_audit(
+            &[("wrong-replay", 10)],
+            "no comparison has found the wrong database, so the operator cannot repair it",
+        ),
+        DivergedSmallShard "diverged-small-shard" => no_audit(
+            &[("watermark few-voters !snapshots", 100)],
+            "a diverged bank without snapshots needs a restart, which its shard would not survive",
+        ),
+
+        // Recovery after the faults.
+
+        NoCleanup "no-cleanup" => partial(
+            &[("reckless", 100)],
+            "no lineage has to serve again, because the losses may include the last database",
+        ),
+        IncompleteLedger "incomplete-ledger" => partial(
+            &[("!watermark", 30)],
+            "a ledger stays a witness or diverged, because it may not load or has no source",
+        ),
+        UnfitPreferred "unfit-preferred" => partial(
+            &[("preferred !watermark", 50)],
+            "the preferred replica need not lead, because its database is unfit or it is avoided",
+        ),
+        NoCompactionSource "no-compaction-source" => partial(
+            &[("disks snapshots small-log", 10)],
+            "a Raft log need not be compacted, because it does not grow or no replica can save",
+        ),
+        PausedLoad "paused-load" => partial(
+            &[("small-spill", 10)],
+            "a rebuild need not complete under load, because there is little space to spill",
+        ),
+        AdoptedBank "adopted-bank" => partial(
+            &[("watermark", 5)],
+            "the shard need not recover by itself, because its last clean database has diverged",
+        ),
+        ClosedFirstRelease "closed-first-release" => partial(
+            &[("first-release", 10)],
+            "a process need not join, because the first release admits none after a compaction",
+        ),
+        OutrunSurvivor "outrun-survivor" => partial(
+            &[("force", 3)],
+            "a survivor may refuse force-new-cluster, because it lacks committed logs",
+        ),
+
+        // A working core.
+
+        OperatorNeeded "operator-needed" => partial(
+            &[("wrong-replay", 100)],
+            "lasting faults, the loss of a replica or a rollback were not tried, because the shard \
+             still needs its operator",
+        ),
+        NoCore "no-core" => partial(
+            &[("lasting-faults", 20)],
+            "lasting faults were not tried, because no settled majority has a clean database",
+        ),
+        BlockedLastSpare "blocked-last-spare" => partial(
+            &[("lasting-faults", 3)],
+            "the core need not serve, because the leader waits for the last other database, which \
+             hangs or is slow and cannot be replaced",
+        ),
+        AbandonedCore "abandoned-core" => partial(
+            &[("lasting-faults", 2)],
+            "the core need not serve, because a leader without a disk or a link to it has compacted \
+             the entries that its databases need",
+        ),
+        HungLeader "hung-leader" => partial(
+            &[("lasting-faults", 2)],
+            "the core need not serve, because the leader's callbacks hang, and the core's hosts have \
+             lost logs or have no link to a leader of an earlier release",
+        ),
+        MemoryAtLevel0 "memory-at-level-0" => partial(
+            &[("lasting-faults mixed-disks", 20)],
+            "a follower's memory is not bounded, because an earlier release cannot limit it at level 0",
+        ),
+        CompactionAtLevel0 "compaction-at-level-0" => partial(
+            &[("lasting-faults disks", 20)],
+            "the core need not compact, because a lost member may run the first release",
+        ),
+        SparedEarlierRelease "spared-earlier-release" => partial(
+            &[("earlier-releases", 100), ("first-release", 100)],
+            "a broken link or a drain was ended, or a rollback omitted, because it needs level 10",
+        ),
+
+        // The promise of exit status 0.
+
+        LossAfterRepair "loss-after-repair" => partial(
+            &[("take-away", 80)],
+            "the faults were repaired first, because the status promised nothing while they lasted",
+        ),
+        NoLossAllowed "no-loss-allowed" => partial(
+            &[("take-away few-voters", 100), ("take-away", 20)],
+            "no replica was taken away, because the status allowed no loss even without faults",
+        ),
+        UnforeseenFrameLoss "unforeseen-frame-loss" => partial(
+            &[("take-away", 3)],
+            "the failover may be late, because no traffic had shown that a path loses large frames",
+        ),
+        SlowSecondVoter "slow-second-voter" => partial(
+            &[("take-away few-voters", 10)],
+            "the shard may serve late, because the status does not judge the backlog of two voters",
+        ),
+        HiddenBacklog "hidden-backlog" => partial(
+            &[("take-away earlier-releases", 10)],
+            "the failover may wait for a slow replay, because held logs are not reported below level 10",
+        ),
+        AwaitedMember "awaited-member" => partial(
+            &[("take-away", 3)],
+            "the shard may serve late, because a full Raft log in memory is kept for a silent member",
+        ),
+        PacedLeader "paced-leader" => partial(
+            &[("take-away", 5)],
+            "acknowledging older logs is enough, because the leader is unchanged and has a backlog",
+        ),
+        NoRebuild "no-rebuild" => partial(
+            &[("take-away", 60)],
+            "the lost replica need not be rebuilt unattended, because the status was not 0 or does \
+             not cover a source for it",
+        ),
+
+        // The checks that run throughout.
+
+        LostMajority "lost-majority" => partial(
+            &[("force", 100), ("restore", 100), ("lose-shard", 100)],
+            "the number of copies is not checked after the operator has given up a majority",
+        ),
+        ForgottenEntries "forgotten-entries" => partial(
+            &[("old-copy", 100), ("power-cut", 100)],
+            "a leader's failure tolerance is not checked after a member has lost acknowledged entries",
+        ),
+        UnmarkedSnapshot "unmarked-snapshot" => partial(
+            &[("earlier-releases", 20), ("first-release", 20)],
+            "clean databases may differ, because an earlier release cannot mark a speculative snapshot",
+        ),
+        PartialTransfers "partial-transfers" => partial(
+            &[("lose-shard", 100), ("cluster", 5)],
+            "half of a transfer across shards may survive an adoption or an accepted loss",
+        ),
+        WrongDatabase "wrong-database" => partial(
+            &[("wrong-replay", 100)],
+            "digests may differ and the replay floor is not checked against a database after a wrong replay",
+        ),
+        UnknowableDifference "unknowable-difference" => partial(
+            &[("wrong-replay", 20)],
+            "a wrong database need not be reported, because all voters share the error, or the \
+             finding was lost below level 8",
+        ),
+    }
+}
