@@ -53,26 +53,35 @@ pub fn check(world: &mut World) -> Checked {
     let shard = world.cx.random.below(world.cx.shards.len());
     let any = world.any_member(shard);
     let may_burst = Fault::Burst.is_possible(world.cx.plan.features);
-    if may_burst && world.cx.random.chance(300) && !burst(world, any)? {
-        return Ok(());
-    }
+    let is_undetectable = may_burst && world.cx.random.chance(300) && !burst(world, any)?;
     let aims_at_leader = world.cx.random.chance(750);
     let victim = |world: &World| world.executing(shard).filter(|_| aims_at_leader).unwrap_or(any);
-    let is_allowed = |world: &mut World| {
-        // The guard lets a replica stop that a stalled shard does not need. That repairs nothing,
-        // and nor does a new leader if another shard is the cause.
-        let is_sound = |it| {
-            it == shard && world.executing(shard) == Some(victim(world))
-                || status::is_zero(world, it)
-        };
-        let is_promised = world.has_served_since(world.now() - 1_000 * DETECTION_MS / 2)
-            || world.shards().all(is_sound);
-        world.is_serving() && is_promised && status::allows_loss(world, victim(world))
-    };
-    if world.poll(PATIENCE_MS, is_allowed)? {
-        take_away(world, victim(world))?;
+    if !is_undetectable && world.poll(PATIENCE_MS, |it| is_allowed(it, victim(it)))? {
+        return take_away(world, victim(world));
     }
-    Ok(())
+    // One lasting fault uses up the tolerance of three voters, so the status often refuses. Its
+    // promise must also hold for the state that the faults leave behind.
+    let had_faults = !world.repairs.is_empty();
+    world.repair_all();
+    world.run_ms(DETECTION_MS)?;
+    world.poll(PATIENCE_MS, |it| is_allowed(it, victim(it)))?;
+    let mut candidates = [victim(world)].into_iter().chain(world.members(shard));
+    let Some(victim) = candidates.find(|&it| is_allowed(world, it)) else {
+        world.cx.exempt(Exemption::NoLossAllowed);
+        return Ok(());
+    };
+    world.cx.exempt_if(had_faults, Exemption::LossAfterRepair);
+    take_away(world, victim)
+}
+
+/// Whether the status promises that every shard serves after the loss of `victim`.
+fn is_allowed(world: &World, victim: MachineId) -> bool {
+    // The guard lets a replica stop that a stalled shard does not need. That repairs nothing,
+    // and nor does a new leader if another shard is the cause.
+    let is_sound = |shard| world.executing(shard) == Some(victim) || status::is_zero(world, shard);
+    let is_promised = world.has_served_since(world.now() - 1_000 * DETECTION_MS / 2)
+        || world.shards().all(is_sound);
+    world.is_serving() && is_promised && status::allows_loss(world, victim)
 }
 
 /// A burst also slows the replay. Returns once the followers have had logs that show their new rate,
