@@ -42,7 +42,6 @@ impl PowerFailures {
 /// What one directory holds.
 #[derive(Debug)]
 struct Remains {
-    machine: MachineId,
     /// The entry up to which it has a database.
     database: u64,
     /// The stored snapshot, if it is intact.
@@ -183,5 +182,5 @@ fn remains_on(
     {
         entries.push((span.after.0, span.through.0));
     }
-    Ok(Some(Remains { machine, database, snapshot, entries }))
+    Ok(Some(Remains { database, snapshot, entries }))
 }
