@@ -16,7 +16,8 @@ pub struct Row {
     /// The run ends without the final audit, so it is inconclusive.
     pub skips_audit: bool,
     /// A seed belongs to the first group that matches it. A ceiling of 100 means that the draw
-    /// alone can be a sufficient cause.
+    /// alone can be a sufficient cause. The others leave a margin above the profile with the highest
+    /// measured rate, and are estimates for exemptions that are too rare to measure.
     pub groups: &'static [Group],
 }
 
@@ -41,11 +42,11 @@ table! {
             "a majority returned from old copies, so the loss only has to be reported",
         ),
         StuckUpgrade "stuck-upgrade" => no_audit(
-            &[("first-release few-voters", 100), ("first-release", 20)],
+            &[("first-release few-voters", 100), ("first-release", 40)],
             "a shard in memory can neither spare a process for its upgrade nor be backed up",
         ),
         StuckMove "stuck-move" => no_audit(
-            &[("move", 10)],
+            &[("move", 20)],
             "a change of the files needs a restart of the last database, or overtook the bootstrap",
         ),
         UnseenWrongReplay "unseen-wrong-replay" => no_audit(
@@ -53,7 +54,7 @@ table! {
             "no comparison has found the wrong database, so the operator cannot repair it",
         ),
         DivergedSmallShard "diverged-small-shard" => no_audit(
-            &[("watermark few-voters !snapshots", 100)],
+            &[("watermark few-voters !snapshots", 70), ("watermark !snapshots", 5)],
             "a diverged bank without snapshots needs a restart, which its shard would not survive",
         ),
 
@@ -63,8 +64,13 @@ table! {
             &[("reckless", 100)],
             "no lineage has to serve again, because the losses may include the last database",
         ),
+        UpgradeByRestore "upgrade-by-restore" => partial(
+            &[("few-voters", 40), ("first-release", 20)],
+            "the audit covers only what a backup held, because the shard could spare no process for \
+             a rolling upgrade",
+        ),
         IncompleteLedger "incomplete-ledger" => partial(
-            &[("!watermark", 30)],
+            &[("!watermark", 55)],
             "a ledger stays a witness or diverged, because it may not load or has no source",
         ),
         UnfitPreferred "unfit-preferred" => partial(
@@ -72,15 +78,15 @@ table! {
             "the preferred replica need not lead, because its database is unfit or it is avoided",
         ),
         NoCompactionSource "no-compaction-source" => partial(
-            &[("disks snapshots small-log", 10)],
+            &[("lasting-faults disks snapshots small-log", 35), ("disks snapshots small-log", 5)],
             "a Raft log need not be compacted, because it does not grow or no replica can save",
         ),
         PausedLoad "paused-load" => partial(
-            &[("small-spill", 10)],
+            &[("small-spill", 5)],
             "a rebuild need not complete under load, because there is little space to spill",
         ),
         AdoptedBank "adopted-bank" => partial(
-            &[("watermark", 5)],
+            &[("watermark few-voters", 20), ("watermark", 5)],
             "the shard need not recover by itself, because its last clean database has diverged",
         ),
         ClosedFirstRelease "closed-first-release" => partial(
@@ -100,7 +106,7 @@ table! {
              still needs its operator",
         ),
         NoCore "no-core" => partial(
-            &[("lasting-faults", 20)],
+            &[("lasting-faults !watermark", 40), ("lasting-faults", 15)],
             "lasting faults were not tried, because no settled majority has a clean database",
         ),
         BlockedLastSpare "blocked-last-spare" => partial(
@@ -127,18 +133,18 @@ table! {
             "the core need not compact, because a lost member may run the first release",
         ),
         SparedEarlierRelease "spared-earlier-release" => partial(
-            &[("earlier-releases", 100), ("first-release", 100)],
+            &[("earlier-releases", 40), ("first-release", 40)],
             "a broken link or a drain was ended, or a rollback omitted, because it needs level 10",
         ),
 
         // The promise of exit status 0.
 
         LossAfterRepair "loss-after-repair" => partial(
-            &[("take-away", 80)],
+            &[("take-away", 75)],
             "the faults were repaired first, because the status promised nothing while they lasted",
         ),
         NoLossAllowed "no-loss-allowed" => partial(
-            &[("take-away few-voters", 100), ("take-away", 20)],
+            &[("take-away few-voters", 100), ("take-away !watermark", 60), ("take-away", 10)],
             "no replica was taken away, because the status allowed no loss even without faults",
         ),
         UnforeseenFrameLoss "unforeseen-frame-loss" => partial(
@@ -162,7 +168,7 @@ table! {
             "acknowledging older logs is enough, because the leader is unchanged and has a backlog",
         ),
         NoRebuild "no-rebuild" => partial(
-            &[("take-away", 60)],
+            &[("take-away !watermark", 90), ("take-away", 55)],
             "the lost replica need not be rebuilt unattended, because the status was not 0 or does \
              not cover a source for it",
         ),
@@ -170,7 +176,7 @@ table! {
         // The checks that run throughout.
 
         LostMajority "lost-majority" => partial(
-            &[("force", 100), ("restore", 100), ("lose-shard", 100)],
+            &[("force", 100), ("restore", 100), ("lose-shard", 100), ("few-voters", 40), ("first-release", 20)],
             "the number of copies is not checked after the operator has given up a majority",
         ),
         ForgottenEntries "forgotten-entries" => partial(

@@ -12,13 +12,13 @@ table! {
     pub enum Phase -> [Bound; 3] {
         /// From the start of lasting faults, or a change of leader under them, to the start of the
         /// first window in which the core serves.
-        Core "core" => [(2_000, 30), (10_000, 10), (30_000, 2)],
+        Core "core" => [(2_000, 20), (10_000, 10), (45_000, 2)],
         /// From a loss that the status has allowed to the next acknowledgement in every shard.
-        Failover "failover" => [(500, 50), (1_500, 10), (3_000, 2)],
+        Failover "failover" => [(1_000, 30), (2_000, 10), (3_000, 3)],
         /// From the end of the faults to the end of the upgrades and changes of members, if any.
-        Procedures "procedures" => [(5_000, 50), (15_000, 10), (30_000, 2)],
+        Procedures "procedures" => [(5_000, 25), (15_000, 10), (30_000, 3)],
         /// From then until every shard serves with all its members.
-        Recovery "recovery" => [(2_000, 30), (10_000, 10), (30_000, 1)],
+        Recovery "recovery" => [(2_000, 15), (10_000, 5), (30_000, 1)],
     }
 }
 

@@ -165,7 +165,9 @@ pub fn is_idle(world: &World) -> bool {
 pub fn complete(world: &mut World) -> Struck {
     let began_us = world.now();
     let is_complete = await_procedures(world)?;
-    if is_complete && world.now() > began_us {
+    // A restore follows a fixed wait, which says nothing about the shard.
+    let is_restored = world.cx.exemptions().has(Exemption::UpgradeByRestore);
+    if is_complete && !is_restored && world.now() > began_us {
         world.cx.settled(Phase::Procedures, began_us);
     }
     Ok(is_complete)
@@ -175,6 +177,10 @@ fn await_procedures(world: &mut World) -> Struck {
     let is_done = |world: &mut World| software::upgrade_blocking(world) & is_idle(world);
     if world.poll(LIVENESS_MS / 3, is_done)? {
         return Ok(true);
+    }
+    if software::upgrade_by_restore(world)? {
+        world.cx.exempt(Exemption::UpgradeByRestore);
+        return await_procedures(world);
     }
     let is_stuck = |shard| {
         world.cx.exempt_if(software::is_stuck(world, shard), Exemption::StuckUpgrade)

@@ -1,5 +1,8 @@
 //! Rolling upgrades. An earlier release is the current code at a lower level.
 
+use mako_raft::ids::Level;
+
+use super::backup::back_up_and_restore;
 use crate::sim::checks::tolerance::may_crash;
 use crate::sim::coverage::Count;
 use crate::sim::faults::processes::available;
@@ -75,6 +78,20 @@ pub(super) fn upgrade_blocking(world: &mut World) -> bool {
 pub(super) fn is_stuck(world: &World, shard: usize) -> bool {
     let is_small = !world.cx.plan.is_durable() && world.voters(shard).len() < 3;
     is_blocking(world) && (is_small || admits_nobody(world, shard))
+}
+
+/// Restarts such a shard from a backup, with the current software. Returns whether it could:
+/// version 0.1.0 supplies no backup from memory.
+pub(super) fn upgrade_by_restore(world: &mut World) -> Struck {
+    let Some(shard) = world.shards().find(|&it| is_stuck(world, it)) else { return Ok(false) };
+    let sources = world
+        .running(shard)
+        .filter(|it| it.software.max_level >= Level::MEMBERS && !it.status.is_witness);
+    let Some(source) = sources.max_by_key(|it| it.status.commit).map(|it| it.machine) else {
+        return Ok(false);
+    };
+    world.cx.is_planned = false;
+    back_up_and_restore(world, source)
 }
 
 /// The first release admits no latecomer once it has compacted its log in memory.
