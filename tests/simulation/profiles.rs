@@ -1,7 +1,5 @@
 //! Ranges of seeds: every check holds in them, and they reach what their profiles are for.
 
-use std::ops::Range;
-
 use crate::sim::campaign::Campaign;
 use crate::sim::coverage::{Count, Coverage, Pairs};
 use crate::sim::faults::Fault;
@@ -19,7 +17,7 @@ fn passed(outcome: Outcome) -> Outcome {
     outcome
 }
 
-fn holds(profile: Profile, seeds: Range<u64>, counts: &[Count]) -> Coverage {
+fn holds(profile: Profile, seeds: impl Iterator<Item = u64>, counts: &[Count]) -> Coverage {
     let mut total = Coverage::default();
     let mut campaign = Campaign::default();
     for seed in seeds {
@@ -39,6 +37,21 @@ macro_rules! profiles {
         fn $name() {
             holds(Profile::$profile, $seeds, &[$(Count::$count),*]);
         })*
+
+        /// The first tier of the suite runs only these.
+        mod first_seeds {
+            use super::{holds, Profile};
+
+            $(#[test]
+            fn $name() {
+                holds(Profile::$profile, ($seeds).take(2), &[]);
+            })*
+
+            #[test]
+            fn a_calm_shard_loses_nothing() {
+                holds(Profile::Calm, 0..2, &[]);
+            }
+        }
     };
 }
 
