@@ -21,5 +21,6 @@ mod scenarios;
 mod script;
 mod takeover;
 mod undo;
+mod verdicts;
 
 use simulator::sim;
