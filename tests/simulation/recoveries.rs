@@ -1,7 +1,7 @@
 //! Scripted losses and recoveries, for situations that random faults rarely reach.
 
 use mako_raft::replica::output::Gate;
-use mako_raft::types::snapshot::DatabaseState;
+use mako_raft::types::snapshot::{DatabaseState, RequestState};
 
 use crate::script::{process, started, status, step_until};
 use crate::sim::checks::completeness::has_complete_database;
@@ -112,4 +112,28 @@ fn the_entries_that_a_replica_fetches_do_not_overflow_its_backlog_again_and_agai
     world.run_ms(SETTLE_MS).unwrap();
     assert!(has_complete_database(&world, process(&world, 2)), "{:?}", status(&world, 2));
     assert!(failed_loads(&world) <= before + 1, "{:?}", status(&world, 2));
+}
+
+/// An empty replica calls its database clean until it gets a log start. An adoption that was withdrawn
+/// for it could still commit, and then superseded the last database.
+#[test]
+fn an_empty_replica_does_not_end_an_adoption() {
+    let mut plan = Plan { latency_us: (24_000, 25_000), spill_bytes: 0, ..plan() };
+    (plan.timing.absent_ms, plan.limits.log_memory_bytes) = (1_000, 16 << 10);
+    for delay_ms in (0..400).step_by(40) {
+        let mut world = serving(plan.clone(), 5);
+        world.machines[2].defects.saves_fail = true;
+        world.kill(1, "crash");
+        world.run_ms(10_000).unwrap();
+        world.start(1);
+        world.run_ms(5_000).unwrap();
+        world.kill(2, "crash");
+        world.run_ms(2_000).unwrap();
+        assert!(operator::adopt(&mut world, 0), "{}", world.summary());
+        world.start_after(1_000 * delay_ms, 2);
+        world.run_ms(3_000).unwrap();
+        let request = status(&world, 0).snapshot.request;
+        assert!(matches!(request, RequestState::Done(..)), "after {delay_ms} ms: {request:?}");
+        assert!(world.all_running().all(|it| has_complete_database(&world, it)));
+    }
 }

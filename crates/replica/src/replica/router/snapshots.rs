@@ -16,7 +16,8 @@ use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Action, EarlierReleases, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
 use crate::types::snapshot::{
-    DatabaseState, Epoch, Provenance, RefusalKind, SnapshotEvent, SnapshotId, SnapshotMessage,
+    DatabaseState, Epoch, Provenance, RefusalKind, SaveAbility, SnapshotEvent, SnapshotId,
+    SnapshotMessage,
 };
 
 impl Replica {
@@ -276,7 +277,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_snapshot_message(&mut self, from: ProcessId, message: PeerMessage) {
+    pub(super) fn on_snapshot_message(&mut self, from: ProcessId, mut message: PeerMessage) {
         let Some(own) = self.lineage_id() else { return };
         if self.peers.get(from).is_none_or(|peer| peer.is_foreign_to(own))
             || self.histories.contradiction(from).is_some()
@@ -284,9 +285,14 @@ impl Replica {
             return;
         }
         self.count_snapshot_step(from, &message, windows::Direction::Received);
-        if matches!(&message, PeerMessage::Snapshot(_, it) if matches!(**it, SnapshotMessage::Advert(_)))
-        {
-            self.note_advert(from);
+        if let PeerMessage::Snapshot(_, body) = &mut message {
+            if let SnapshotMessage::Advert(advert) = &mut **body {
+                self.note_advert(from);
+                // An adoption gives way to a peer that can save, and this one never will.
+                if self.policy().adoption.is_some() && self.awaits_log_start(from) {
+                    advert.ability = SaveAbility::Unable;
+                }
+            }
         }
         self.with_snapshots(|snapshots, host, view| match message {
             PeerMessage::State(number, step) => {
@@ -393,6 +399,13 @@ impl Replica {
         } else {
             EarlierReleases::None
         }
+    }
+
+    /// The peer has joined empty after a compaction. It reports a clean database until the log start
+    /// shows it the gap.
+    fn awaits_log_start(&self, peer: ProcessId) -> bool {
+        let standing = self.peers.get(peer).and_then(|it| it.standing.as_ref());
+        self.entries_after() > LogIndex(0) && standing.is_some_and(|it| it.log_end.1 == LogIndex(0))
     }
 
     fn note_advert(&mut self, from: ProcessId) {
