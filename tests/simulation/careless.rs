@@ -58,7 +58,7 @@ fn set_frozen(world: &mut World, machine: MachineId, is_frozen: bool) {
 
 /// Repeats the command until it has a result.
 fn command(world: &mut World, change: MemberChange) -> Verdict {
-    let request = MemberRequest { id: world.cx.random.next(), change };
+    let request = MemberRequest { id: world.cx.random.number(), change };
     for _ in 0..TIMEOUT_MS / TICK_MS {
         if let Some(verdict) = members::repeat(world, LEADER, &request) {
             return verdict;

@@ -11,17 +11,17 @@ impl Random {
     /// The stream that `seed` stands for.
     pub fn new(seed: u64) -> Self {
         let mut random = Self { state: seed ^ 0x5851_f42d_4c95_7f2d };
-        random.next();
+        random.number();
         random
     }
 
     /// A stream of its own for one component: draws there do not shift the draws of others.
     pub fn fork(&mut self, label: u64) -> Random {
-        Random::new(self.next() ^ label.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+        Random::new(self.number() ^ label.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
     /// Any number.
-    pub fn next(&mut self) -> u64 {
+    pub fn number(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.state;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -32,7 +32,7 @@ impl Random {
     /// A number in `low..=high`.
     pub fn within(&mut self, low: u64, high: u64) -> u64 {
         debug_assert!(low <= high, "{low}..={high} is empty");
-        low + self.next() % (high - low + 1)
+        low + self.number() % (high - low + 1)
     }
 
     /// An index below `count`, which is not zero.
@@ -42,7 +42,7 @@ impl Random {
 
     /// True `permille` times in a thousand.
     pub fn chance(&mut self, permille: u64) -> bool {
-        self.next() % 1_000 < permille
+        self.number() % 1_000 < permille
     }
 
     /// One of `items`.

@@ -74,7 +74,7 @@ pub(super) fn check(world: &mut World, id: LifeId, earlier_commit: u64, is_mark:
     {
         return Ok(());
     }
-    let (seed, leader) = (world.cx.shards[shard].power.random.next(), &world.lives[id]);
+    let (seed, leader) = (world.cx.shards[shard].power.random.number(), &world.lives[id]);
     let (mut remains, mut unnoticed) = (Vec::new(), 0);
     for &machine in
         world.cx.shards[shard].machines.iter().filter(|&&it| world.machines[it].is_voter())

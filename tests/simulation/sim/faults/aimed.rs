@@ -46,7 +46,7 @@ fn disturb(world: &mut World, machine: MachineId) -> Struck {
 }
 
 pub fn during_job(world: &mut World, machine: MachineId) -> Struck {
-    let (leader, request) = (leader_near(world, machine), world.cx.random.next());
+    let (leader, request) = (leader_near(world, machine), world.cx.random.number());
     let job = match world.cx.random.below(6) {
         0 => disable(world, leader).map(|_| Count::Load)?,
         1 if world.cx.plan.has(Feature::Digests) => {

@@ -27,7 +27,7 @@ pub fn start_twin_at(world: &mut World, machine: MachineId, host: &str) -> bool 
     };
     let (shard, floor) = (world.machines[machine].shard, opening.floor);
     let mut report = ShardReport {
-        lineage: world.cx.random.next(),
+        lineage: world.cx.random.number(),
         term: 1,
         opening,
         seal: Some(Seal { watermark: floor, highest: floor, released: floor }),

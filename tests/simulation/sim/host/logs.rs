@@ -89,7 +89,7 @@ impl Author {
             log.put_slice(body);
         }
         while ticket.is_multiple_of(4) && log.len() < length {
-            log.put_u64_le(self.random.next());
+            log.put_u64_le(self.random.number());
         }
         log.resize(length, (ticket as u8).wrapping_mul(31));
         log

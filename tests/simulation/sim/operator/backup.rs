@@ -127,9 +127,9 @@ impl Backup {
         cx.coverage.count_if(has_takeover_after_logs(&entries), Count::RestoredTakeover);
 
         let id = MemberId::new(1).expect("1 is a member id");
-        let me = Member { process, run: RunId(random.next()), id };
-        let (lineage, commit) = (random.next(), reader.summary().last.0);
-        let (ancestors, members) = (vec![random.next()], vec![me]);
+        let me = Member { process, run: RunId(random.number()), id };
+        let (lineage, commit) = (random.number(), reader.summary().last.0);
+        let (ancestors, members) = (vec![random.number()], vec![me]);
         let first = Lineage { generation: 2, id: lineage, ancestors, inherited: commit, members };
         let snapshot = reader.summary().holdings.snapshot.as_ref();
         let start = snapshot.map(|it| backup::restored_log_start(&it.start, me));

@@ -155,7 +155,7 @@ fn request(world: &mut World, via: MachineId, change: MemberChange) -> Struck {
     let lineage = world.process(via).and_then(|it| world.shard_of(it).history.of(it));
     let is_concurrent = lineage.is_some_and(|it| it.unfinished().next().is_some());
     world.cx.count_if(is_concurrent, Count::ConcurrentChange);
-    let request = MemberRequest { id: world.cx.random.next(), change };
+    let request = MemberRequest { id: world.cx.random.number(), change };
     attempt(world, 0, move |world| {
         let verdict = members::repeat(world, via, &request);
         let table = world

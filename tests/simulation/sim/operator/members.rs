@@ -49,7 +49,7 @@ pub fn change(world: &mut World, target: MachineId) -> Struck {
         _ => MemberChange::Update(name.clone(), address_of(world.add_machine(number, &name))),
     };
     world.cx.note(|| format!("the operator is {change}"));
-    world.cx.shards[number].request = Some(MemberRequest { id: world.cx.random.next(), change });
+    world.cx.shards[number].request = Some(MemberRequest { id: world.cx.random.number(), change });
     Ok(true)
 }
 

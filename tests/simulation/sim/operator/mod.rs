@@ -347,7 +347,7 @@ pub fn compare(
     machine: MachineId,
     ms: u64,
 ) -> Result<Option<Comparison>, Violation> {
-    let (request, mut result) = (world.cx.random.next(), None);
+    let (request, mut result) = (world.cx.random.number(), None);
     world.poll(ms, |world| {
         let progress = world.ask(machine, |replica| replica.check(request));
         if let Some(CheckProgress::Done(comparison)) = &progress {

@@ -438,7 +438,7 @@ impl Disk {
             let _ = log.append(&batch);
         }
         if power_fails && !self.os {
-            self.files.crash(random.next());
+            self.files.crash(random.number());
         } else {
             // It was meant for the process that has ended, and would strike the next start instead.
             self.files.cancel_failing_write();
@@ -453,7 +453,7 @@ impl Disk {
 
     /// The power of the machine fails while the process doesn't run. With `os` that may take all that it had written.
     pub fn cut_power(&mut self, random: &mut Random) {
-        self.files.crash(random.next());
+        self.files.crash(random.number());
         if self.os {
             self.safe = Safe::default();
             self.snapshot = None;

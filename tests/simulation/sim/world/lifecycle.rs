@@ -166,7 +166,7 @@ impl World {
         ReplicaConfig {
             group: GroupId(0),
             me,
-            run: RunId(random.next() | 1),
+            run: RunId(random.number() | 1),
             voters,
             learners: ids(table, false),
             former: machine.former.as_ref().map(former),
@@ -189,7 +189,7 @@ impl World {
             },
             timing: plan.timing.clone(),
             limits: plan.limits.clone(),
-            seed: random.next(),
+            seed: random.number(),
             now: clock.read(now),
         }
     }
