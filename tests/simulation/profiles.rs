@@ -33,10 +33,14 @@ fn holds(profile: Profile, seeds: impl Iterator<Item = u64>, counts: &[Count]) -
 
 macro_rules! profiles {
     ($($name:ident: $profile:ident, $seeds:expr, $($count:ident),*;)*) => {
-        $(#[test]
-        fn $name() {
-            holds(Profile::$profile, $seeds, &[$(Count::$count),*]);
-        })*
+        mod whole_ranges {
+            use super::{holds, Count, Profile};
+
+            $(#[test]
+            fn $name() {
+                holds(Profile::$profile, $seeds, &[$(Count::$count),*]);
+            })*
+        }
 
         /// The first tier of the suite runs only these.
         mod first_seeds {
