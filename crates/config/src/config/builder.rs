@@ -21,6 +21,7 @@ pub(super) const SOURCE: &str = "Builder";
 /// # Example
 ///
 /// ```
+/// # use mako_raft_config as mako_raft;
 /// use mako_raft::config::settings::BootstrapMode;
 /// use mako_raft::config::Builder;
 ///
