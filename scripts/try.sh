@@ -15,7 +15,7 @@ case ${1:-} in
   *)
     printf -v number %02d "$((10#$1))"
     compgen -G "tests/simulation/transcripts/$number-*" >/dev/null || wrong_line "there is no scenario $1"
-    filters=(replica:: "scenarios::s${number}_")
+    filters=(replica:: "::s${number}_")
     ;;
 esac
 need_cargo

@@ -200,7 +200,7 @@ fn the_edit_loop_succeeds_only_if_tests_ran_and_passed() {
         let cargo = format!("echo $*; echo 'test result: ok. {passed} passed'; exit {exit}");
         sandbox.fake("bin/cargo", &cargo);
         let (status, output) = sandbox.run("scripts/try.sh 08");
-        assert!(status == Some(expected) && output.contains(" scenarios::s08_\n"), "{output}");
+        assert!(status == Some(expected) && output.contains(" ::s08_\n"), "{output}");
     }
 }
 

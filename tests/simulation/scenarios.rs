@@ -28,14 +28,14 @@ fn compare(path: &Path) {
 fn every_transcript_is_played() {
     for entry in fs::read_dir(DIRECTORY).unwrap() {
         let path = entry.unwrap().path();
-        let is_listed = TESTS.iter().any(|test| transcript(test) == path);
+        let is_listed = TESTS.iter().chain(long::TESTS).any(|test| transcript(test) == path);
         assert!(is_listed, "add {} to the list in {}", path.display(), file!());
     }
 }
 
 macro_rules! scenarios {
     ($($name:ident)*) => {
-        const TESTS: &[&str] = &[$(stringify!($name)),*];
+        pub const TESTS: &[&str] = &[$(stringify!($name)),*];
         $(#[test]
         fn $name() {
             compare(&transcript(stringify!($name)));
@@ -110,7 +110,6 @@ scenarios! {
     s62_a_leader_dies_while_a_commit_index_waits
     s63_a_hand_over_to_a_slow_disk
     s64_a_hand_over_that_is_taken_back
-    s65_asked_for_again_after_failures
     s66_the_preference_changes_during_a_hand_over
     s67_a_leader_that_said_goodbye_hands_over
     s68_a_leader_that_said_goodbye_among_those_who_lost_logs
@@ -129,7 +128,6 @@ scenarios! {
     s81_a_generation_that_never_reached_its_disk
     s82_a_power_cut_while_the_shard_forms
     s83_who_alone_kept_a_formation_and_comes_late
-    s84_three_of_five_form_and_one_forgets
     s85_a_learner_is_no_leader
     s86_a_leader_that_was_away_comes_back_as_a_witness
     s87_back_without_memory_after_the_log_was_cut
@@ -138,14 +136,24 @@ scenarios! {
     s90_the_followers_end_before_their_leader
     s91_both_followers_stand_still_and_no_log_is_lost
     s92_an_earlier_version_holds_the_level_back
-    s93_who_was_silent_before_the_log_was_cut_can_go_on_with_the_leader
-    s94_a_witness_leads_whose_log_is_too_short_for_the_last_database
     s95_a_leader_dies_while_the_survivors_disks_stand
     s96_a_witness_loads_a_snapshot
     s97_a_follower_dies_while_it_saves
     s98_a_compacted_shard_restarts_with_a_damaged_snapshot
-    s99_one_slow_save_serves_two_replicas
     s100_an_interrupted_transfer_resumes
     s101_the_operator_adopts_the_last_database
     s102_a_former_leader_reloads_unless_it_was_paused
+}
+
+/// Tests start in alphabetical order, so these do not keep one core busy alone at the end.
+mod long {
+    use super::{compare, transcript};
+
+    scenarios! {
+        s65_asked_for_again_after_failures
+        s84_three_of_five_form_and_one_forgets
+        s93_who_was_silent_before_the_log_was_cut_can_go_on_with_the_leader
+        s94_a_witness_leads_whose_log_is_too_short_for_the_last_database
+        s99_one_slow_save_serves_two_replicas
+    }
 }
