@@ -213,6 +213,9 @@ impl Client {
         }
         let may_command = self.connection.is_control() || self.operator.is_some();
         let asked = request::read(heard, self.has_ended, may_command);
+        if !may_command && asked == Some(Asked::Wrong(405)) && heard.starts_with(b"POST ") {
+            log_refusal(&self.connection, heard);
+        }
         let is_late = self.asks_until().is_some_and(|until| until <= Instant::now());
         Ok(asked.or_else(|| self.unasked().filter(|_| is_late)))
     }
@@ -228,4 +231,16 @@ impl Client {
         let State::Asks { heard, .. } = &self.state else { return None };
         Some(if self.speaks_http(heard) { Asked::Wrong(408) } else { Asked::Text })
     }
+}
+
+/// A client without a certificate is not logged, since anyone could then fill the log.
+fn log_refusal(connection: &Connection, request: &[u8]) {
+    let Some(certificate) = connection.certificate() else { return };
+    let request = String::from_utf8_lossy(request);
+    let path = format!("{:.200}", request.split(' ').nth(1).unwrap_or_default());
+    log::warn!(
+        "refused the command {path:?}: the client's certificate ({}) is not that of an operator in \
+         raft.tls.operators",
+        certificate.describe()
+    );
 }

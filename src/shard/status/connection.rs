@@ -11,6 +11,7 @@ use mio::{Interest, Registry, Token};
 
 use super::control_socket::ControlSocket;
 use crate::sys::descriptors;
+use crate::tls::PeerCertificate;
 pub use https::Https;
 use https::HttpsStream;
 pub(super) use https::PortTls;
@@ -56,6 +57,12 @@ impl Connection {
     /// It belongs to the user that this process runs as.
     pub fn is_control(&self) -> bool {
         matches!(self, Self::Control(_))
+    }
+
+    /// The client's verified certificate.
+    pub fn certificate(&self) -> Option<PeerCertificate> {
+        let Self::Https(stream) = self else { return None };
+        stream.certificate()
     }
 
     /// The name of the client, if it is one of `raft.tls.operators`.

@@ -24,13 +24,18 @@ pub struct Identity {
 impl Identity {
     /// The identity of `process` according to these files.
     pub fn of(configuration: &Configuration, process: ProcessId) -> Self {
+        Self::named(configuration, configuration.topology.name_of(process))
+    }
+
+    /// The same for a process that the files need not list.
+    pub fn named(configuration: &Configuration, process: &str) -> Self {
         // A bare fingerprint in `raft.moved_from` does not count: it only takes over a data
         // directory, and the shard that the directory was copied from may still be running.
         let topologies = [&configuration.topology].into_iter().chain(&configuration.former);
         Self {
             shards: topologies.map(|topology| format!("{:016x}", topology.fingerprint)).collect(),
             shard_name: configuration.settings.shard_name.clone(),
-            process: configuration.topology.name_of(process).to_owned(),
+            process: process.to_owned(),
         }
     }
 

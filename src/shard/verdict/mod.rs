@@ -136,6 +136,7 @@ pub fn health(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
                 names => format!("The TLS files of {names} were rejected. Correct them."),
             }
         }
+        None => "The leader was not reached, so the failure tolerance is unknown.".to_owned(),
         _ => format!("Not every replica is running with a complete database. {SEE_MANUAL}"),
     };
     Err(Problem::NotYet(problem))

@@ -18,9 +18,30 @@ use mako_raft::types::tls::{is_operator_name, OPERATOR_RULE};
 pub struct Arguments {
     #[command(subcommand)]
     pub command: Command,
+    #[command(flatten)]
+    pub access: Access,
+}
+
+#[derive(Args)]
+pub struct Access {
     /// Reaches the replicas from any machine, with the certificate of this operator (raft.tls.operators)
     #[arg(long, global = true, value_name = "NAME", value_parser = operator)]
     pub operator: Option<String>,
+    /// Reads ca.pem and your certificate from this directory instead of the paths in raft.tls
+    #[arg(long, global = true, value_name = "DIRECTORY")]
+    pub certs: Option<PathBuf>,
+    /// Where this machine reaches a replica's status port, such as a port forward; repeat it for each
+    /// replica. In a cluster, put the shard's number first, as in 0/p1=127.0.0.1:9001
+    #[arg(long = "address", global = true, value_name = "PROCESS=HOST:PORT", value_parser = address)]
+    pub addresses: Vec<GivenAddress>,
+}
+
+/// One value of `--address`.
+#[derive(Clone)]
+pub struct GivenAddress {
+    pub shard: Option<usize>,
+    pub process: String,
+    pub address: Address,
 }
 
 #[derive(Subcommand)]
@@ -86,7 +107,7 @@ pub struct Shard {
     Exit status: 0 the shard accepts logs, every replica is running with a complete database, and \
     every voter counts towards the failure tolerance; 3 it accepts logs, but is degraded; 4 it \
     accepts logs, and a replica's database has diverged or a check has found a difference; 1 it \
-    accepts none; 5 it is split into lineages that do not replicate to each other. With \
+    accepts none, or no replica could be asked; 5 it is split into lineages that do not replicate to each other. With \
     --can-stop: 0 the process can be stopped; 3 the shard needs it, or it has rejected its TLS \
     files; 1 and 5 as before.\n\n\
     With a cluster file, it shows one row for each shard, and exits with the worst status: 5, 1, 4 \
@@ -494,6 +515,17 @@ pub enum Shell {
 fn member(text: &str) -> Result<(String, String), String> {
     let (name, address) = text.rsplit_once('=').ok_or("expected NAME=HOST:PORT")?;
     Ok((name.to_owned(), address.to_owned()))
+}
+
+fn address(text: &str) -> Result<GivenAddress, String> {
+    let expected = "expected PROCESS=HOST:PORT, or SHARD/PROCESS=HOST:PORT";
+    let (name, address) = text.rsplit_once('=').ok_or(expected)?;
+    let numbered = name.split_once('/').and_then(|(it, name)| Some((Some(it.parse().ok()?), name)));
+    let (shard, process) = numbered.unwrap_or((None, name));
+    if process.is_empty() || process.contains(char::is_whitespace) {
+        return Err(expected.to_owned());
+    }
+    Ok(GivenAddress { shard, process: process.to_owned(), address: parse_address(address)? })
 }
 
 fn operator(text: &str) -> Result<String, String> {

@@ -30,6 +30,8 @@ const HEAD_BYTES_MAX: u64 = 8 << 10;
 
 const NOT_AN_OPERATOR: &str =
     "it takes no commands from this operator; check its raft.tls.operators";
+/// A port forward accepts connections even if nothing listens at its other end.
+const CLOSED: &str = "the connection was closed without an answer";
 const UNKNOWN_COMMAND: &str = "it runs a version without this command; upgrade it first";
 
 /// Why a replica's answer is not known.
@@ -39,12 +41,36 @@ pub enum Failure {
     WrongReplica(String),
     /// Nobody answered, or the answer was not understood.
     Unreached(String),
+    /// It takes no commands from this client, and has done nothing.
+    Unauthorised(String),
+}
+
+impl Failure {
+    /// One failure that gives each of these causes once.
+    pub fn join(mut failures: Vec<Self>) -> Self {
+        if failures.len() == 1 {
+            return failures.remove(0);
+        }
+        let mut causes = Vec::new();
+        for cause in failures.into_iter().map(String::from) {
+            if !causes.contains(&cause) {
+                causes.push(cause);
+            }
+        }
+        Self::Unreached(causes.join("; "))
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::WrongReplica(text) | Self::Unreached(text) | Self::Unauthorised(text)) = self;
+        f.write_str(text)
+    }
 }
 
 impl From<Failure> for String {
     fn from(failure: Failure) -> Self {
-        let (Failure::WrongReplica(text) | Failure::Unreached(text)) = failure;
-        text
+        failure.to_string()
     }
 }
 
@@ -56,12 +82,11 @@ pub struct Socket {
 
 pub enum Address {
     Control(PathBuf),
-    /// A status port, with an operator's certificate.
+    /// A status port. With `tls`, the replica must prove who it is.
     Remote {
         host: HostAddress,
         port: u16,
-        client: Arc<StatusClient>,
-        subject: Subject,
+        tls: Option<(Arc<StatusClient>, Subject)>,
     },
 }
 
@@ -69,23 +94,6 @@ impl Socket {
     pub fn is_remote(&self) -> bool {
         matches!(self.address, Address::Remote { .. })
     }
-}
-
-/// The status that `replica` shows at `host` and `port`. With `https`, it must prove who it is.
-pub fn status_at(
-    replica: &Identity,
-    (host, port): (&str, u16),
-    https: Option<(&StatusClient, &Subject)>,
-    timeout: Duration,
-) -> Result<Reported, Failure> {
-    let host = HostAddress::parse(host);
-    let peer = Peer { replica, address: host.with_port(port), setting: "control_port", timeout };
-    let request = peer.request("GET", "/status");
-    let response = connect(&host, port, timeout).and_then(|stream| match https {
-        Some((client, subject)) => client.exchange(stream, subject, &request, ANSWER_BYTES_MAX),
-        None => exchange(stream, &request),
-    });
-    peer.status(&peer.answer(response)?)
 }
 
 /// The status that a replica shows at its control socket.
@@ -113,7 +121,11 @@ pub fn order(socket: &Socket, command: &str) -> Result<(), String> {
 /// Sends or repeats a request for a membership change or a bootstrap.
 pub fn verdict(socket: &Socket, path: &str) -> Result<Verdict, String> {
     let peer = Peer::at(socket, ANSWER);
-    let Answer { status, body } = peer.answer(over(socket, &peer.request("POST", path), ANSWER))?;
+    let answer = peer.answer(over(socket, &peer.request("POST", path), ANSWER));
+    let Answer { status, body } = match answer {
+        Err(Failure::Unauthorised(why)) => return Ok(Verdict::Refused(why)),
+        answer => answer?,
+    };
     let text = printable(body.trim_end());
     match status {
         200 => Ok(Verdict::Done),
@@ -124,19 +136,25 @@ pub fn verdict(socket: &Socket, path: &str) -> Result<Verdict, String> {
 }
 
 /// Sends or repeats a request for a drain. Returns whether it has been granted.
-pub fn request_drain(socket: &Socket) -> Result<bool, String> {
-    match poll(socket, "/drain/request") {
+pub fn request_drain(socket: &Socket) -> Result<bool, Failure> {
+    let peer = Peer::at(socket, ANSWER);
+    let post = |path| peer.answer(over(socket, &peer.request("POST", path), ANSWER));
+    let answer = match post("/drain/request")? {
         // Release 0.4.0 drains without asking its leader.
-        Err(why) if why == UNKNOWN_COMMAND => poll(socket, "/drain"),
+        Answer { status: 404, .. } => post("/drain")?,
         answer => answer,
-    }
-    .map(|answer| answer.is_ok())
+    };
+    Ok(progress(&peer, answer).map_err(Failure::Unreached)?.is_ok())
 }
 
 /// Sends or repeats a request. Returns its result, or else what it still waits for.
 pub fn poll(socket: &Socket, path: &str) -> Result<Result<String, String>, String> {
     let peer = Peer::at(socket, ANSWER);
-    let Answer { status, body } = peer.answer(over(socket, &peer.request("POST", path), ANSWER))?;
+    progress(&peer, peer.answer(over(socket, &peer.request("POST", path), ANSWER))?)
+}
+
+fn progress(peer: &Peer<'_>, answer: Answer) -> Result<Result<String, String>, String> {
+    let Answer { status, body } = answer;
     let text = printable(body.trim_end());
     match status {
         200 => Ok(Ok(text)),
@@ -219,14 +237,18 @@ impl<'a> Peer<'a> {
     fn answer(&self, response: io::Result<Vec<u8>>) -> Result<Answer, Failure> {
         let response = response.map_err(|error| match error.kind() {
             ErrorKind::WouldBlock => self.unreached(no_answer(self.timeout)),
+            ErrorKind::UnexpectedEof => self.unreached(CLOSED),
             _ => self.unreached(error),
         })?;
+        if response.is_empty() {
+            return Err(self.unreached(CLOSED));
+        }
         let text = String::from_utf8_lossy(&response);
         let (head, body) = text.split_once("\r\n\r\n").unwrap_or(("", &text));
         self.replica.check(head).map_err(|mismatch| self.wrong_replica(&mismatch))?;
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
         if status == 405 {
-            return Err(self.unreached(NOT_AN_OPERATOR));
+            return Err(Failure::Unauthorised(format!("{}: {NOT_AN_OPERATOR}", self.address)));
         }
         Ok(Answer { status, body: body.to_owned() })
     }
@@ -254,8 +276,8 @@ impl<'a> Peer<'a> {
 
     fn wrong_replica(&self, mismatch: &str) -> Failure {
         Failure::WrongReplica(format!(
-            "{} belongs to {}. Check the shard's files, and give each process on a machine its own \
-             raft.{}",
+            "{} belongs to {}. Check the shard's files and any --address, and give each process on a \
+             machine its own raft.{}",
             self.address,
             printable(mismatch),
             self.setting
@@ -290,17 +312,16 @@ fn send(socket: &Socket, request: &[u8], timeout: Duration) -> io::Result<Box<dy
             stream.write_all(request)?;
             Ok(Box::new(stream))
         }
-        Address::Remote { host, port, client, subject } => {
-            let stream = connect(host, *port, timeout)?;
+        Address::Remote { host, port, tls } => {
+            let mut stream = connect(host, *port, timeout)?;
             stream.set_nodelay(true)?;
-            client.send(stream, subject, request)
+            if let Some((client, subject)) = tls {
+                return client.send(stream, subject, request);
+            }
+            stream.write_all(request)?;
+            Ok(Box::new(stream))
         }
     }
-}
-
-fn exchange(mut stream: impl Read + Write, request: &[u8]) -> io::Result<Vec<u8>> {
-    stream.write_all(request)?;
-    read_response(stream)
 }
 
 fn read_response(stream: impl Read) -> io::Result<Vec<u8>> {

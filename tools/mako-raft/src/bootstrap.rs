@@ -2,14 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::settings::BootstrapMode;
 use mako_raft::shard::report::{Report, Role, Word};
 use mako_raft::types::members::{is_learner, Verdict};
 
 use crate::arguments::{Init, Resume};
 use crate::cluster::{worst, Cluster};
-use crate::replicas::{is_member, Replicas, STATUS_TIMEOUT};
+use crate::replicas::{cluster_of, is_member, Observed, Replicas, Target, Timeout};
 use crate::status::printable;
 use crate::{ask, Unfinished};
 
@@ -30,7 +29,7 @@ pub fn init(arguments: &Init) -> Result<String, Unfinished> {
 
 /// If two shards have the same name, a replica of the other one may answer.
 fn check_shard(replicas: &Replicas, status: &Report) -> Result<(), String> {
-    let Ok(Some((_, place))) = ClusterFile::of(&replicas.configuration) else { return Ok(()) };
+    let Some((_, place)) = cluster_of(&replicas.configuration) else { return Ok(()) };
     match status.cluster.as_ref().filter(|it| (&it.name, it.shard) != (&place.name, place.shard)) {
         Some(other) => Err(format!(
             "No shard was created: the files describe {place}, but a replica of shard {} in {:?} \
@@ -43,10 +42,11 @@ fn check_shard(replicas: &Replicas, status: &Report) -> Result<(), String> {
 
 fn init_shard(replicas: &Replicas, arguments: &Init) -> Result<String, Unfinished> {
     let is_voter = |status: &Report| !is_learner(&status.process);
-    let (socket, status) = match &arguments.process {
-        Some(name) => replicas.control_socket(replicas.voter(name)?)?,
-        None => replicas.first_socket((is_voter, "a learner does not vote"), STATUS_TIMEOUT)?,
+    let target = match &arguments.process {
+        Some(name) => Target::voter(replicas, name)?,
+        None => Target::first(replicas, &[(is_voter, "a learner does not vote")])?,
     };
+    let (socket, status) = target.into_parts();
     check_version(&status)?;
     check_shard(replicas, &status)?;
     let deadline = Instant::now() + arguments.timeout;
@@ -74,20 +74,20 @@ fn init_shard(replicas: &Replicas, arguments: &Init) -> Result<String, Unfinishe
 
 /// A replica of this shard is a member of a lineage.
 fn exists(replicas: &Replicas) -> bool {
-    let statuses = replicas.statuses(STATUS_TIMEOUT);
-    statuses.iter().any(|(_, status)| status.as_deref().is_ok_and(is_member))
+    Observed::new(replicas).look(Timeout::FULL, |_, answers| {
+        answers.iter().any(|(_, status)| status.as_deref().is_ok_and(is_member))
+    })
 }
 
 pub fn resume(arguments: &Resume) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
     let is_halted = |status: &Report| status.role() == Some(Role::Halted);
-    let (socket, status) = match &arguments.process {
-        Some(name) => replicas.control_socket(replicas.process(name)?)?,
+    let target = match &arguments.process {
+        Some(name) => Target::named(&replicas, name)?,
         // If none is halted, any replica will say so.
-        None => replicas
-            .first_socket((is_halted, "it is not halted"), STATUS_TIMEOUT)
-            .or_else(|_| replicas.any_control_socket())?,
+        None => Target::first(&replicas, &[(is_halted, "it is not halted"), (|_| true, "")])?,
     };
+    let (socket, status) = target.into_parts();
     check_version(&status)?;
     let name = printable(socket.replica.process());
     ask::order(&socket, "/resume")

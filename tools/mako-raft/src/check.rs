@@ -8,8 +8,7 @@ use serde_json::json;
 
 use crate::arguments::CheckDatabases;
 use crate::cluster::{self, Cluster};
-use crate::replicas::Replicas;
-use crate::snapshot::Target;
+use crate::replicas::{Replicas, Target};
 use crate::status::printable;
 use crate::{ask, Unfinished};
 

@@ -101,7 +101,8 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
     }
     configuration.former.iter().for_each(|former| text += &changes(former, topology));
     text += &certificate_check::run(configuration, only)?;
-    let conflicts = conflicts(configuration);
+    let mut conflicts = conflicts(configuration);
+    conflicts.extend(ignored_section(configuration));
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let mistyped: Vec<String> = config::mistyped_variables(variables).collect();
     let warnings = [&configuration.warnings, &mistyped, &conflicts, &replicas.shared_hosts()];
@@ -110,6 +111,14 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
         let _ = writeln!(text, "warning: {warning}");
     });
     Ok((text, cluster.map(|(_, place)| place)))
+}
+
+/// Settings in the cluster file apply only if that is also one of the shard's files.
+fn ignored_section(configuration: &Configuration) -> Option<String> {
+    let path = configuration.settings.cluster.as_ref()?;
+    let error = ClusterFile::check_sections(&path.to_string_lossy()).err()?;
+    let is_same = |file: &String| std::fs::canonicalize(file).ok() == path.canonicalize().ok();
+    (!configuration.arguments.files.iter().any(is_same)).then(|| error.to_string())
 }
 
 /// Reasons why a process would be left without its status port or its control socket.

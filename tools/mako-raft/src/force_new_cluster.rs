@@ -4,14 +4,13 @@ use mako_raft::config::settings::BootstrapMode;
 use mako_raft::shard::DatabaseState;
 
 use crate::arguments::ForceNewCluster;
-use crate::replicas::Replicas;
+use crate::replicas::{Replicas, Target};
 use crate::{ask, bootstrap, Unfinished};
 
 pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&wish.shard)?;
-    let survivor = replicas.voter(&wish.process)?;
-    let (socket, status) = replicas.control_socket(survivor)?;
-    let name = &survivor.name;
+    let name = &wish.process;
+    let (socket, status) = Target::voter(&replicas, name)?.into_parts();
     let caveat = if status.database_state == DatabaseState::Diverged {
         format!(
             " The database of {name} has diverged: it has transactions that are not in the log, and \
@@ -24,7 +23,7 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
     if !wish.yes {
         let connected = |name: &str| status.peer(name).is_some_and(|peer| peer.connected);
         let replicas = replicas.updated_by(&status);
-        let others = replicas.processes().iter().filter(|process| process.id != survivor.id);
+        let others = replicas.processes().iter().filter(|process| process.name != *name);
         let missing = others.filter(|process| !connected(&process.name));
         let missing: Vec<&str> = missing.map(|process| process.name.as_str()).collect();
         return Err(Unfinished::NotYet(format!(

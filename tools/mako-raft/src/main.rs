@@ -90,10 +90,15 @@ impl From<String> for Unfinished {
 fn main() -> ExitCode {
     let level = env_logger::Env::default().default_filter_or("info");
     env_logger::Builder::from_env(level).format_target(false).format_timestamp(None).init();
-    let Arguments { command, operator } = Arguments::parse();
-    if let Some(name) = operator {
-        operator::act_as(name);
+    let Arguments { command, access } = Arguments::parse();
+    // If a global option is on both sides of a subcommand, clap drops the earlier values.
+    let words = std::env::args_os().take_while(|it| it != "--");
+    let given = words.filter(|it| it.to_string_lossy().split('=').next() == Some("--address"));
+    if given.count() > access.addresses.len() {
+        complain("--address: give all addresses on the same side of the subcommand");
+        return ExitCode::from(2);
     }
+    operator::set(access);
     let done = match command {
         Command::Status(wish) => status::run(&wish),
         Command::Init(arguments) => bootstrap::init(&arguments),

@@ -11,7 +11,7 @@ use mako_raft::shard::report::{Replica, Report};
 use mako_raft::types::members::{MemberRequest, Verdict};
 
 use crate::arguments::{ChangeOptions, Member, MemberList};
-use crate::replicas::{authority, is_in_live_shard, Replicas, STATUS_TIMEOUT};
+use crate::replicas::{best_status, Replicas};
 use crate::reported::has_snapshots_and_members;
 use crate::status::printable;
 use crate::{ask, complain, table, Unfinished};
@@ -29,15 +29,8 @@ pub fn run(command: Member) -> Result<String, Unfinished> {
 
 fn list(arguments: &MemberList) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
-    let status = match replicas.any_control_socket() {
-        Ok((_, status)) if is_in_live_shard(&status) => status,
-        local => {
-            let answers = replicas.statuses(STATUS_TIMEOUT).into_iter().flat_map(|(_, it)| it);
-            let answers = answers.chain(local.map(|(_, status)| status));
-            let unreached = "No replica was reached; see mako-raft status.";
-            answers.max_by_key(|it| authority(it)).ok_or_else(|| unreached.to_owned())?
-        }
-    };
+    let status =
+        best_status(&replicas).map_err(|why| format!("The members are unknown, because {why}."))?;
     let table = current_table(&replicas, &status);
     if let Some(path) = &arguments.output {
         return Ok(write_file(replicas.files(), &table, path)?);
@@ -45,7 +38,9 @@ fn list(arguments: &MemberList) -> Result<String, Unfinished> {
     if arguments.yaml {
         return Ok(yaml(replicas.files(), &table)?.text);
     }
-    replicas.note_if_stale(&table);
+    if let Some(warning) = replicas.updated_by(&status).stale_files() {
+        complain(&format!("warning: {warning}"));
+    }
     let heads = ["PROCESS", "ID", "ADDRESS", "MEMBERSHIP", "LINK"].map(str::to_owned);
     let rows = table.members.iter().map(|member| row(member, &table, &status));
     Ok(table::format(&[heads].into_iter().chain(rows).collect::<Vec<_>>(), 1))

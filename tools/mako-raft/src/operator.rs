@@ -1,32 +1,37 @@
-//! `--operator`, with which every request goes to a status port, under that operator's certificate.
+//! The options that say who runs the command, and how this machine reaches the replicas.
 
+use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use mako_raft::config::Configuration;
-use mako_raft::shard::certificates;
-use mako_raft::tls::StatusClient;
+use crate::arguments::{Access, GivenAddress};
 
-static NAME: OnceLock<String> = OnceLock::new();
+static ACCESS: OnceLock<Access> = OnceLock::new();
 
 /// Applies to the whole command.
-pub fn act_as(name: String) {
-    NAME.get_or_init(|| name);
+pub fn set(access: Access) {
+    ACCESS.get_or_init(|| access);
 }
 
 /// `None` if commands go to the control sockets on this machine.
 pub fn name() -> Option<&'static str> {
-    NAME.get().map(String::as_str)
+    ACCESS.get()?.operator.as_deref()
+}
+
+/// The values of `--address`.
+pub fn addresses() -> &'static [GivenAddress] {
+    ACCESS.get().map_or(&[], |it| &it.addresses)
+}
+
+/// The directory of `--certs`, or its subdirectory for this shard of a cluster.
+pub fn certificates(shard: Option<usize>) -> Option<PathBuf> {
+    let directory = ACCESS.get()?.certs.as_ref()?;
+    let own = shard.map(|number| directory.join(format!("shard{number}")));
+    Some(own.filter(|it| it.is_dir()).unwrap_or_else(|| directory.clone()))
 }
 
 /// What replaces `{process}` in the paths of `raft.tls`.
 pub fn file_stem(name: &str) -> String {
     format!("operator-{name}")
-}
-
-pub fn client(configuration: &Configuration, name: &str) -> Result<StatusClient, String> {
-    let files = certificates::files(configuration, &file_stem(name));
-    let files = files.ok_or("--operator needs the raft.tls settings; see docs/security.md")?;
-    StatusClient::load(&files, true).map_err(|error| error.to_string())
 }
 
 /// Where a command looks for replicas.
@@ -37,7 +42,10 @@ pub fn reach() -> &'static str {
 /// What to do if it finds none.
 pub fn remedy() -> &'static str {
     match name() {
-        Some(_) => "Check that the replica has raft.tls.operators, and that its status port can be reached.",
+        Some(_) => {
+            "The replica needs raft.tls.operators, and a status port that this machine reaches \
+             directly or with --address."
+        }
         None => {
             "Run this on a replica's machine, as root or as the user that the replica runs as, or use \
              --operator. The replica logs the path of its control socket when it starts."

@@ -2,9 +2,10 @@
 
 use std::ops::Deref;
 
-use mako_raft::shard::report::{Report, Word};
+use mako_raft::shard::report::{Report, VoterProblem, Word};
 
 /// A report with its JSON, which may have other keys than this release would write.
+#[derive(Clone)]
 pub struct Reported {
     report: Report,
     json: String,
@@ -39,6 +40,13 @@ impl Deref for Reported {
 /// together with `health`, which unlike their own fields is never null.
 pub fn has_snapshots_and_members(report: &Report) -> bool {
     report.health != Word::Absent
+}
+
+/// Whether a replica has a link to the process `name`, and has not found it silent.
+pub fn hears(report: &Report, name: &str) -> bool {
+    let mut voters = report.assessment.iter().flat_map(|it| &it.voters);
+    report.peer(name).is_some_and(|peer| peer.connected)
+        && !voters.any(|it| it.process == name && it.reason == VoterProblem::NotConnected)
 }
 
 #[cfg(test)]

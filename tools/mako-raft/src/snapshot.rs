@@ -4,14 +4,14 @@ use std::io::Write as _;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use mako_raft::helper::status::human_size;
-use mako_raft::shard::report::{Activity, Report, RequestPhase, Role};
+use mako_raft::shard::report::{Activity, Report, RequestPhase};
+use mako_raft::shard::verdict::reached;
 
 use crate::arguments::Snapshot;
-use crate::ask::{self, Socket};
-use crate::replicas::{Replicas, STATUS_TIMEOUT};
-use crate::reported::{has_snapshots_and_members, Reported};
+use crate::ask;
+use crate::replicas::{Observed, Replicas, Target, Timeout};
+use crate::reported::has_snapshots_and_members;
 use crate::status::{printable, snapshot_notes};
 use crate::Unfinished;
 
@@ -21,121 +21,73 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 pub fn run(arguments: &Snapshot) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
     let target = Target::find(&replicas, arguments.process.as_deref())?;
-    let name = &target.name;
-    if !has_snapshots_and_members(&target.status) {
+    let name = target.name();
+    if !has_snapshots_and_members(target.status()) {
         return Err(format!("{name} runs a version without this command. Upgrade it first.").into());
     }
     if arguments.adopt && !arguments.yes {
-        return Err(Unfinished::NotYet(adoption_warning(name, &target.status)));
+        return Err(Unfinished::NotYet(adoption_warning(name, target.status())));
     }
     let command = if arguments.adopt { "/snapshot/adopt" } else { "/snapshot" };
-    ask::order(&target.socket, command).map_err(|why| format!("{name}: {}", printable(&why)))?;
-    let mut text = target.wait(arguments.timeout, &watch_savers(replicas))?;
+    ask::order(target.socket(), command).map_err(|why| format!("{name}: {}", printable(&why)))?;
+    let mut text = wait(&replicas, &target, arguments.timeout)?;
     if arguments.adopt {
         text += "Its database is adopted. The other replicas now load it: see mako-raft status.\n";
     }
     Ok(text)
 }
 
-/// The replica that receives the command.
-pub struct Target {
-    name: String,
-    socket: Socket,
-    /// Its status before the command.
-    status: Reported,
+/// Returns once this replica has stored a new snapshot.
+pub fn take(replicas: &Replicas, target: &Target, timeout: Duration) -> Result<(), Unfinished> {
+    ask::order(target.socket(), "/snapshot").map_err(|why| printable(&why))?;
+    wait(replicas, target, timeout).map(drop)
 }
 
-impl Target {
-    /// The named process or the origin, or else the first one that answers on this machine.
-    pub fn find(replicas: &Replicas, name: Option<&str>) -> Result<Self, Unfinished> {
-        let (socket, status) = match name.or(replicas.origin()) {
-            Some(name) => replicas.control_socket(replicas.process(name)?)?,
-            None => replicas.any_control_socket()?,
-        };
-        Ok(Self { name: printable(socket.replica.process()), socket, status })
-    }
-
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-
-    pub fn socket(&self) -> &Socket {
-        &self.socket
-    }
-
-    /// As it was before the command.
-    pub fn status(&self) -> &Report {
-        &self.status
-    }
-
-    pub fn role(&self) -> Option<Role> {
-        self.status.role()
-    }
-
-    pub fn has_leader(&self) -> bool {
-        self.status.leader().is_some()
-    }
-
-    /// See [`ask::fetch`].
-    pub fn fetch(&self, path: &str) -> Result<Bytes, String> {
-        ask::fetch(&self.socket, path)
-    }
-
-    /// Returns once this replica has stored a new snapshot.
-    pub fn take_snapshot(&self, replicas: Replicas, timeout: Duration) -> Result<(), Unfinished> {
-        ask::order(&self.socket, "/snapshot").map_err(|why| printable(&why))?;
-        self.wait(timeout, &watch_savers(replicas)).map(drop)
-    }
-
-    /// Polls until the request has ended, and reports progress on standard error.
-    fn wait(
-        &self,
-        timeout: Duration,
-        savers: &Receiver<Option<String>>,
-    ) -> Result<String, Unfinished> {
-        let name = &self.name;
-        let start = Instant::now();
-        let mut last_report = start;
-        loop {
-            let status = ask::status_over(&self.socket).map_err(|why| {
-                format!("{name} stopped answering before the snapshot was complete: {why}")
-            })?;
-            if let Some(outcome) = outcome(name, &status) {
-                return Ok(outcome?);
-            }
-            if start.elapsed() >= timeout {
-                return Err(Unfinished::NotYet(format!(
-                    "The snapshot is not complete after {} s ({name}: {}). The request is still \
-                     running; follow it with mako-raft status --watch.",
-                    timeout.as_secs(),
-                    progress(&status)
-                )));
-            }
-            if last_report.elapsed() >= PROGRESS_INTERVAL {
-                last_report = Instant::now();
-                let saver = savers.try_iter().last().flatten();
-                let line = saver
-                    .filter(|_| snapshot_notes(&status).is_empty())
-                    .unwrap_or_else(|| format!("{name}: {}", progress(&status)));
-                // A closed standard error is no reason to stop waiting.
-                let _ = writeln!(std::io::stderr(), "{line}");
-            }
-            std::thread::sleep(POLL_INTERVAL);
+/// Polls until the request has ended, and reports progress on standard error.
+fn wait(replicas: &Replicas, target: &Target, timeout: Duration) -> Result<String, Unfinished> {
+    let (name, savers) = (target.name(), watch_savers(Observed::new(replicas)));
+    let start = Instant::now();
+    let mut last_report = start;
+    loop {
+        let status = ask::status_over(target.socket()).map_err(|why| {
+            format!("{name} stopped answering before the snapshot was complete: {why}")
+        })?;
+        if let Some(outcome) = outcome(name, &status) {
+            return Ok(outcome?);
         }
+        if start.elapsed() >= timeout {
+            return Err(Unfinished::NotYet(format!(
+                "The snapshot is not complete after {} s ({name}: {}). The request is still \
+                     running; follow it with mako-raft status --watch.",
+                timeout.as_secs(),
+                progress(&status)
+            )));
+        }
+        if last_report.elapsed() >= PROGRESS_INTERVAL {
+            last_report = Instant::now();
+            let saver = savers.try_iter().last().flatten();
+            let line = saver
+                .filter(|_| snapshot_notes(&status).is_empty())
+                .unwrap_or_else(|| format!("{name}: {}", progress(&status)));
+            // A closed standard error is no reason to stop waiting.
+            let _ = writeln!(std::io::stderr(), "{line}");
+        }
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
 /// Reports the progress of whichever replica is saving. This has its own thread, so that an
 /// unreachable replica cannot delay the command.
-fn watch_savers(replicas: Replicas) -> Receiver<Option<String>> {
+fn watch_savers(mut shard: Observed) -> Receiver<Option<String>> {
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || loop {
         std::thread::sleep(PROGRESS_INTERVAL / 2);
-        let saver = replicas.statuses(STATUS_TIMEOUT).into_iter().find_map(|(process, status)| {
-            let status = status.ok()?;
-            let operations = &status.snapshot.as_ref()?.progress;
-            let is_saving = operations.iter().any(|it| it.activity == Activity::Saving);
-            is_saving.then(|| format!("{}: {}", printable(&process.name), progress(&status)))
+        let saver = shard.look(Timeout::POLL, |_, answers| {
+            reached(answers).find_map(|(name, status)| {
+                let operations = &status.snapshot.as_ref()?.progress;
+                let is_saving = operations.iter().any(|it| it.activity == Activity::Saving);
+                is_saving.then(|| format!("{name}: {}", progress(status)))
+            })
         });
         if sender.send(saver).is_err() {
             return;

@@ -7,15 +7,12 @@ use mako_raft::shard::report::{Report, Voter, VoterProblem};
 use crate::arguments::Transfer;
 use crate::ask::Socket;
 use crate::cluster::{self, Cluster};
-use crate::replicas::Replicas;
-use crate::reported::Reported;
-use crate::status::{self, printable};
+use crate::replicas::{cluster_of, leader_of, Replicas, Target};
+use crate::status::printable;
 use crate::{ask, Unfinished};
 
 /// Between two looks whether it leads.
 const AGAIN: Duration = Duration::from_millis(200);
-/// A leader that cannot be asked must not delay the command, which may be meant to replace it.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A cluster of 0.4.0 forgets a request if another change of epoch comes first, so it is repeated.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -24,23 +21,30 @@ pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
         return move_leaders(&cluster, wish);
     }
     let replicas = Replicas::of(&wish.shard)?;
-    if let Some(file) = &replicas.configuration.settings.cluster {
-        return move_leaders(&Cluster::read(&file.to_string_lossy())?, wish);
+    if let Some((file, _)) = cluster_of(&replicas.configuration) {
+        return move_leaders(&Cluster::read(&file)?, wish);
     }
-    if replicas.any_control_socket().is_ok_and(|(_, status)| status.cluster.is_some()) {
+    let target = Target::any(&replicas).map_err(|problem| match replicas.voter(&wish.to) {
+        Ok(_) => problem,
+        Err(unknown) => unknown.saying(format!("{}\n{}", problem.text(), unknown.text())),
+    })?;
+    if target.status().cluster.is_some() {
         let rule = "the leaders of a cluster move together; give the cluster file after -f";
         return Err(Unfinished::Arguments(rule.to_owned()));
     }
-    let socket = request(&replicas, &wish.to)?;
-    await_leader(&socket, wish)
+    // The command may be meant to replace a leader that cannot be asked.
+    if let Ok(leader) = leader_of(&replicas.updated_by(target.status())) {
+        check_successor(&wish.to, &leader)?;
+    }
+    request(&replicas, &target, &wish.to)?;
+    await_leader(&replicas, target.socket(), wish)
 }
 
 /// One shard passes the request on to the others.
 fn move_leaders(cluster: &Cluster, wish: &Transfer) -> Result<String, Unfinished> {
     let name = &wish.to;
     let checked = cluster.each(|number, shard| {
-        let leader =
-            status::leader_of(shard, LEADER_TIMEOUT).ok_or("no leader was reached".to_owned())?;
+        let leader = leader_of(shard)?;
         cluster.difference(number, &leader).map_or(Ok(()), Err)?;
         shard.updated_by(&leader).voter(name)?;
         check_successor(name, &leader)?;
@@ -48,14 +52,13 @@ fn move_leaders(cluster: &Cluster, wish: &Transfer) -> Result<String, Unfinished
     });
     cluster::worst(&checked)?;
     let is_remembered = checked.iter().all(|it| matches!(it, Ok(true)));
-    let local = cluster.shards.iter().find(|it| it.any_control_socket().is_ok());
-    let local = local.unwrap_or(&cluster.shards[0]);
-    request(local, name)?;
+    let send = || cluster.first(Target::any).and_then(|(shard, it)| request(shard, &it, name));
+    send()?;
     let mut requested_at = Instant::now();
     let repeat = || {
         if !is_remembered && requested_at.elapsed() >= REPEAT_INTERVAL {
             // The wait reports whatever keeps the leaders from moving.
-            _ = request(local, name);
+            _ = send();
             requested_at = Instant::now();
         }
     };
@@ -63,25 +66,20 @@ fn move_leaders(cluster: &Cluster, wish: &Transfer) -> Result<String, Unfinished
     Ok(format!("{name} now leads every shard.\n"))
 }
 
-/// Returns the socket that has taken the request.
-fn request(replicas: &Replicas, name: &str) -> Result<Socket, Unfinished> {
-    // Every replica passes the command on to the leader.
-    let found = replicas.any_control_socket();
-    let replicas =
-        found.as_ref().map_or(replicas.clone(), |(_, status)| replicas.updated_by(status));
-    let (target, (socket, status)) = (replicas.voter(name)?, found?);
-    if let Some(leader) = leader_status(&replicas, status) {
-        check_successor(name, &leader)?;
-    }
-    let site = target.sites.first().map_or(0, |site| site.0);
-    ask::order(&socket, &format!("/preferred-leader/{site}"))?;
-    Ok(socket)
+/// Every replica passes the request on to its leader.
+fn request(replicas: &Replicas, target: &Target, name: &str) -> Result<(), Unfinished> {
+    let site = replicas.updated_by(target.status()).voter(name)?.sites.first().map_or(0, |it| it.0);
+    Ok(ask::order(target.socket(), &format!("/preferred-leader/{site}"))?)
 }
 
-fn await_leader(socket: &Socket, wish: &Transfer) -> Result<String, Unfinished> {
+fn await_leader(
+    replicas: &Replicas,
+    socket: &Socket,
+    wish: &Transfer,
+) -> Result<String, Unfinished> {
     let (name, until) = (&wish.to, Instant::now() + wish.timeout);
     loop {
-        let left = until.saturating_duration_since(Instant::now()).max(AGAIN);
+        let left = until.saturating_duration_since(Instant::now()).max(replicas.scaled(AGAIN));
         let reason = match ask::status_within(socket, left) {
             Ok(status) if status.leader() == Some(name) => {
                 return Ok(format!("{name} is now the leader and the preferred leader.\n"));
@@ -100,15 +98,6 @@ fn await_leader(socket: &Socket, wish: &Transfer) -> Result<String, Unfinished> 
         }
         std::thread::sleep(AGAIN);
     }
-}
-
-/// The status of the leader that a replica names in its own `status`.
-fn leader_status(replicas: &Replicas, status: Reported) -> Option<Reported> {
-    let leader = replicas.process(status.leader()?).ok()?;
-    if status.is_leader() {
-        return Some(status);
-    }
-    replicas.status(leader, LEADER_TIMEOUT).ok()
 }
 
 /// Refuses a voter that is sick, or has diverged for good. One that is only absent, catching up or

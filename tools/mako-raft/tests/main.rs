@@ -7,6 +7,7 @@ mod moving;
 mod operator;
 mod page;
 mod released_backup;
+mod remote;
 mod replicas;
 mod snapshots;
 mod tls;

@@ -220,3 +220,35 @@ fn a_closed_pipe_does_not_change_the_exit_status() {
         .stderr(writer);
     assert_eq!(command.status().unwrap().code(), Some(1));
 }
+
+#[test]
+fn a_member_that_the_files_lack_takes_commands_and_needs_no_drain_after_a_crash() {
+    replicas::be_one_if_told();
+    let shard = Shard::new();
+    let _running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["status"], &[]);
+    let (address, file) = (format!("{}:22301", shard.host), shard.argument("grown.yml"));
+    shard.once(0, &["member", "add", "p3", &address, "-o", &file], &[]);
+    let added = replicas::Replica::spawn(&mut shard.replica("p3", "grown.yml"));
+    shard.until(0, &["status"], &["p3         follower"]);
+    shard.once(1, &["resume", "-P", "p3"], &["Cannot resume p3"]);
+    shard.once(3, &["force-new-cluster", "-P", "p3"], &["p3 would begin"]);
+    shard.once(0, &["backup", "-P", "p3", "-o", &shard.argument("backup")], &[]);
+    shard.once(2, &["snapshot", "-P", "p4"], &["expected one of localhost, p1, p2, p3"]);
+    drop(added);
+    shard.until(0, &["drain", "-P", "p3"], &["No drain is needed for p3"]);
+}
+
+#[test]
+fn a_raft_section_in_a_cluster_file_is_named_with_its_line() {
+    let (shard, other) = (Shard::new(), Shard::new());
+    shard.set("cluster: cluster.yml");
+    let (file, shards) = (shard.argument("cluster.yml"), [shard.file(), other.file()]);
+    let text = format!("cluster:\n  name: orders\n  shards: {shards:?}\nraft:\n  tick_ms: 5\n");
+    std::fs::write(&file, text).unwrap();
+    let complaint = "cluster.yml:4: raft: a section of a shard in a cluster file";
+    shard.expect(1, &["config", "check", &file], complaint);
+    shard.expect(2, &["status", "-f", &file], complaint);
+    // Replicas have always started with such a file.
+    shard.once(0, &["config", "check"], &[complaint]);
+}

@@ -72,6 +72,30 @@ impl ClusterFile {
             .is_ok_and(|(_, it)| it.iter().any(is_meant_as_section) && !is_shard(&it))
     }
 
+    /// Finds a shard's section in a file that lists shards and no sites. A replica ignores that section,
+    /// unless the file is also among its own.
+    ///
+    /// # Errors
+    /// The section, with its line.
+    pub fn check_sections(file: &str) -> Result<(), ConfigError> {
+        let Ok((_, entries)) = sections::read_file(file) else { return Ok(()) };
+        let lists_shards = |it: &Entry| match &it.value.value {
+            Value::Mapping(inner) => it.key == SECTION && inner.iter().any(|it| it.key == "shards"),
+            _ => false,
+        };
+        let is_cluster =
+            entries.iter().any(lists_shards) && entries.iter().all(|it| it.key != "site");
+        match entries.iter().find(|it| is_cluster && sections::READ.contains(&it.key.as_str())) {
+            Some(it) => Err(ConfigError::new(
+                Place::line(file, it.line),
+                &it.key,
+                "a section of a shard in a cluster file",
+                "it in the files of each shard, or in a common file that cluster.shards lists",
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// Reads it, and the addresses in the files that it lists.
     ///
     /// # Errors
@@ -149,7 +173,10 @@ impl ClusterFile {
     }
 
     /// A listed file may be from before a change of members, so one common address is enough.
-    fn place_of(&self, configuration: &Configuration) -> Result<cluster::Place, ConfigError> {
+    ///
+    /// # Errors
+    /// The file does not list this shard.
+    pub fn place_of(&self, configuration: &Configuration) -> Result<cluster::Place, ConfigError> {
         let topology = &configuration.topology;
         let refused = |found: String, expected: &str| {
             ConfigError::new(Place::whole(&self.file), "cluster.shards", found, expected)

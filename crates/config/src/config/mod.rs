@@ -142,6 +142,9 @@ pub fn load_shard(
     files: &[String],
     environment: &dyn Fn(&str) -> Option<OsString>,
 ) -> Result<Configuration, ConfigError> {
+    if let [file] = files {
+        cluster::ClusterFile::check_sections(file)?;
+    }
     let files = files.iter().flat_map(|file| ["-f".to_owned(), file.clone()]);
     // Mako starts its processes with a status port.
     let arguments: Vec<String> = ["".to_owned(), "-b".to_owned()].into_iter().chain(files).collect();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use rustls::{ClientConfig, ClientConnection, Error, StreamOwned};
 
+use super::certificate::{date, Certificate};
 use super::credentials::client_config;
 use super::key::certified_key;
 use super::overlap::OwnCertificates;
@@ -17,6 +18,7 @@ use crate::types::tls::{Subject, TlsFiles};
 /// The trusted CAs, and optionally a client certificate.
 pub struct StatusClient {
     config: Arc<ClientConfig>,
+    expires_at: Option<u64>,
 }
 
 impl StatusClient {
@@ -27,8 +29,16 @@ impl StatusClient {
         let own = presents_certificate.then(|| {
             certified_key(&PemFile::read("cert", &files.cert)?, &PemFile::read("key", &files.key)?)
         });
-        let own = own.transpose()?.map(|own| OwnCertificates::new(Arc::new(own), None));
-        Ok(Self { config: client_config(verifier, own) })
+        let own = own.transpose()?;
+        let leaf = own.as_ref().and_then(|own| Certificate::parse(own.cert.first()?).ok());
+        let expires_at = leaf.map(|it| it.validity.not_after);
+        let own = own.map(|own| OwnCertificates::new(Arc::new(own), None));
+        Ok(Self { config: client_config(verifier, own), expires_at })
+    }
+
+    /// When the client's certificate expires, in seconds since 1970 and as a date.
+    pub fn expiry(&self) -> Option<(u64, String)> {
+        self.expires_at.map(|at| (at, date(at)))
     }
 
     /// Checks that the server is `subject`, sends `request`, and returns up to `bytes_max` bytes of

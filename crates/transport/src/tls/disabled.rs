@@ -85,6 +85,10 @@ impl PeerCertificate {
         match self.0 {}
     }
 
+    pub fn describe(&self) -> String {
+        match self.0 {}
+    }
+
     pub fn operator<'a>(&self, _: &'a [String]) -> Option<&'a str> {
         match self.0 {}
     }
@@ -139,6 +143,10 @@ pub struct StatusClient(Infallible);
 impl StatusClient {
     pub fn load(files: &TlsFiles, _: bool) -> Result<Self, TlsError> {
         Err(TlsError::new("ca", &files.ca, MISSING))
+    }
+
+    pub fn expiry(&self) -> Option<(u64, String)> {
+        match self.0 {}
     }
 
     pub fn send(&self, _: TcpStream, _: &Subject, _: &[u8]) -> io::Result<Box<dyn io::Read>> {

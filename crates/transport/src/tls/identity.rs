@@ -39,6 +39,14 @@ impl PeerCertificate {
         check_name(&self.leaf, subject)
     }
 
+    /// Its names, or else its subject, for a log message.
+    pub fn describe(&self) -> String {
+        let parsed = Certificate::parse(&self.leaf).unwrap_or_default();
+        parsed
+            .describe_names()
+            .unwrap_or_else(|| format!("{:.80}", parsed.subject).escape_debug().to_string())
+    }
+
     /// The first of these operators that it names. One that also names a process is valid for none.
     pub fn operator<'a>(&self, operators: &'a [String]) -> Option<&'a str> {
         let uris = Certificate::parse(&self.leaf).ok()?.uris;

@@ -9,7 +9,7 @@ use mio::net::TcpStream;
 use rustix::net::sockopt;
 
 use crate::shard::status::page::Page;
-use crate::tls::{self, Session, Tls};
+use crate::tls::{self, PeerCertificate, Session, Tls};
 use crate::types::tls::StatusTls;
 
 const PLAINTEXT_REFUSED: &str = "this port requires HTTPS (raft.tls.status)\n";
@@ -63,9 +63,13 @@ impl HttpsStream {
         self.tls.mode == StatusTls::Off && self.session.is_none()
     }
 
+    pub fn certificate(&self) -> Option<PeerCertificate> {
+        self.session.as_ref()?.peer_certificate()
+    }
+
     /// The operator that the client has proved to be.
     pub fn operator(&self) -> Option<&str> {
-        self.session.as_ref()?.peer_certificate()?.operator(&self.tls.operators)
+        self.certificate()?.operator(&self.tls.operators)
     }
 
     /// Looks at the first byte. A client that should have spoken TLS is told so, in HTTP.

@@ -14,8 +14,7 @@ use super::streams::{is_standard, Output, Progress};
 use super::{describe, Retained};
 use crate::arguments::{Backup, Shard};
 use crate::cluster::{self, Cluster};
-use crate::replicas::Replicas;
-use crate::snapshot::Target;
+use crate::replicas::{Replicas, Target};
 use crate::Unfinished;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -146,7 +145,7 @@ impl RunningReplica for Local<'_> {
     }
 
     fn take_snapshot(&self) -> Result<(), String> {
-        let taken = self.target.take_snapshot(self.replicas.clone(), self.timeout);
+        let taken = crate::snapshot::take(self.replicas, self.target, self.timeout);
         taken.map_err(|refusal| refusal.text().to_owned())
     }
 

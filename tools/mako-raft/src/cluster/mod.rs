@@ -11,16 +11,13 @@ use std::time::{Duration, Instant};
 use mako_raft::config::cluster::ClusterFile;
 use mako_raft::shard::report::{ClusterReport, ClusterState, Report, Role};
 
-use crate::arguments::Shard;
 use crate::ask::Socket;
-use crate::replicas::{Replicas, STATUS_TIMEOUT};
+use crate::replicas::{leader_of, Replicas, Target};
 use crate::reported::Reported;
-use crate::status::{self, printable};
+use crate::status::printable;
 use crate::{operator, Unfinished};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// A replica that is down must not use up the whole wait for the cluster.
-const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The exit statuses, from the least serious to the most.
 const SEVERITY: [u8; 5] = [3, 4, 1, 5, 2];
 
@@ -42,7 +39,19 @@ impl Cluster {
 
     pub fn read(file: &str) -> Result<Self, Unfinished> {
         let read = ClusterFile::read(file).map_err(|it| Unfinished::Arguments(it.to_string()))?;
-        let shards = read.shards.into_iter().map(|it| Replicas::of(&Shard { files: it.files }));
+        let count = read.shards.len();
+        if let Some(it) =
+            operator::addresses().iter().find(|it| it.shard.is_none_or(|it| it >= count))
+        {
+            return Err(Unfinished::Arguments(format!(
+                "--address: in this cluster, expected SHARD/{}={} with a shard from 0 to {}",
+                it.process,
+                it.address,
+                count - 1
+            )));
+        }
+        let shards =
+            read.shards.iter().enumerate().map(|(at, it)| Replicas::in_cluster(&it.files, at));
         Ok(Self { file: file.into(), name: read.name, shards: shards.collect::<Result<_, _>>()? })
     }
 
@@ -73,19 +82,22 @@ impl Cluster {
     /// Any shard's leader that accepts commands, and its status.
     fn any_leader(&self) -> Result<(Socket, Reported), Unfinished> {
         let leads = |it: &Report| it.role() == Some(Role::Leader) && it.cluster.is_some();
-        let find = |number, shard: &Replicas| {
-            let shard = shard.updated_by(&shard.any_control_socket().ok()?.1);
-            let found = shard.first_socket((leads, "it does not lead"), STATUS_TIMEOUT).ok()?;
-            Some(self.difference(number, &found.1).map_or(Ok(found), Err))
+        self.first(|shard| Target::first(shard, &[(leads, "it does not lead")]))
+            .map(|(_, it)| it.into_parts())
+    }
+
+    /// The first shard in which `find` succeeds, with that replica.
+    pub fn first(
+        &self,
+        find: impl Fn(&Replicas) -> Result<Target, Unfinished> + Sync,
+    ) -> Result<(&Replicas, Target), Unfinished> {
+        let mut found = self.each(|_, shard| find(shard));
+        let Some(number) = found.iter().position(Result::is_ok) else {
+            return Err(worst(&found).expect_err("every shard has failed"));
         };
-        let found = self.each(find).into_iter().flatten().next();
-        Ok(found.ok_or_else(|| {
-            format!(
-                "No leader accepts commands {}; mako-raft status names the leaders. {}",
-                operator::reach(),
-                operator::remedy()
-            )
-        })??)
+        let target = found.swap_remove(number)?;
+        self.difference(number, target.status()).map_or(Ok(()), Err)?;
+        Ok((&self.shards[number], target))
     }
 
     /// Waits until every shard runs an epoch, under a leader that `is_wanted`. It calls `meanwhile`
@@ -98,10 +110,10 @@ impl Cluster {
     ) -> Result<(), Unfinished> {
         let deadline = Instant::now() + timeout;
         let obstacle = |number, shard: &Replicas| {
-            let reason = match status::leader_of(shard, POLL_TIMEOUT) {
-                None => "no leader was reached".to_owned(),
-                Some(it) if is_running(&it) && is_wanted(&it) => return None,
-                Some(it) => it.reason.clone().unwrap_or_else(|| format!("{} leads", it.process)),
+            let reason = match leader_of(shard) {
+                Err(why) => why,
+                Ok(it) if is_running(&it) && is_wanted(&it) => return None,
+                Ok(it) => it.reason.clone().unwrap_or_else(|| format!("{} leads", it.process)),
             };
             Some(format!("shard {number}: {}", printable(&reason)))
         };

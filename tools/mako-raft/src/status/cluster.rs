@@ -6,8 +6,8 @@ use std::sync::Mutex;
 use mako_raft::shard::report::ClusterReport;
 
 use super::{
-    accepts, conclude, document, leader, printable, reached, repeat, split, verdict, voters, word,
-    Answers, Findings, Observed,
+    accepts, check_reached, conclude, document, leader, notes, printable, reached, repeat, split,
+    verdict, voters, warn_of_setup, word, Answers, Findings, Observed,
 };
 use crate::arguments::Status;
 use crate::cluster::{worst, Cluster};
@@ -17,23 +17,25 @@ const HEADS: [&str; 8] =
     ["SHARD", "LEADER", "EPOCH", "STATE", "WATERMARK", "REACHED", "TOLERANCE", "WAITS FOR"];
 
 pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> {
-    let observe = |_, replicas: &_| Mutex::new(Observed::new(Clone::clone(replicas)));
+    let observe = |_, replicas: &_| Mutex::new(Observed::new(replicas));
     let shards = cluster.each(observe);
     let result = repeat(arguments, |timeout| {
         let findings = cluster.each(|number, _| {
             let mut shard = shards[number].lock().expect("a panic ends the command");
-            shard.look(timeout, arguments.can_stop.is_some(), |replicas, answers| {
+            shard.look_with(timeout, arguments.can_stop.is_some(), |replicas, answers| {
                 let difference =
                     reached(answers).find_map(|(_, it)| cluster.difference(number, it));
                 let conclusion = match difference {
                     Some(difference) => Err(Unfinished::Failed(difference)),
-                    None if !accepts(answers) && split(answers).is_none() => {
+                    None if check_reached(answers).is_ok()
+                        && !accepts(answers)
+                        && split(answers).is_none() =>
+                    {
                         Err(verdict(answers).into())
                     }
                     None => conclude(replicas, answers, arguments),
                 };
-                let notes = refusals(answers).map(|it| format!("Warning: shard {number}: {it}.\n"));
-                (row(number, answers), document(answers), notes.collect::<String>(), conclusion)
+                (row(number, answers), document(answers), warnings(number, answers), conclusion)
             })
         });
         let text = if arguments.json {
@@ -51,8 +53,19 @@ pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> 
         };
         Findings { text, conclusion: worst(findings.iter().map(|(.., it)| it)).map(|()| summary()) }
     });
-    shards.iter().flat_map(Mutex::lock).for_each(|shard| shard.warn_of_shared_hosts());
+    for (number, shard) in shards.iter().flat_map(Mutex::lock).enumerate() {
+        warn_of_setup(&shard, &format!("shard {number}: "));
+    }
     result
+}
+
+/// The shard's own warnings, and the causes that its own table would show.
+fn warnings(number: usize, answers: &Answers<'_>) -> String {
+    let unreached = answers.iter().filter_map(|(name, answer)| {
+        Some(printable(&format!("{name} was not reached: {}", answer.as_ref().err()?)) + "\n")
+    });
+    let text = unreached.collect::<String>() + &notes(answers);
+    text.lines().map(|line| format!("Shard {number}: {line}\n")).collect()
 }
 
 fn row(number: usize, answers: &Answers<'_>) -> [String; HEADS.len()] {
@@ -61,9 +74,12 @@ fn row(number: usize, answers: &Answers<'_>) -> [String; HEADS.len()] {
         || reached(answers).filter_map(|(_, it)| it.cluster.as_ref()).max_by_key(|it| it.epoch);
     let cluster = leader.and_then(|it| it.cluster.as_ref());
     let cell = |value: Option<String>| value.unwrap_or_default();
+    let is_leaderless =
+        check_reached(answers).is_ok() && reached(answers).all(|(_, it)| it.leader().is_none());
+    let no_leader = if is_leaderless { "none" } else { "unknown" };
     [
         number.to_string(),
-        leader.map_or_else(|| "none".to_owned(), |it| word(&it.process)),
+        leader.map_or_else(|| no_leader.to_owned(), |it| word(&it.process)),
         cell(cluster.or_else(known).map(|it| it.epoch.to_string())),
         cell(cluster.map(|it| word(&it.state))),
         cell(cluster.or_else(known).map(|it| it.watermark.to_string())),

@@ -1,8 +1,7 @@
-//! `mako-raft status`: one table of all replicas. `discovery.rs` finds them, and the library's
-//! [`verdict`] judges their answers. `cluster.rs` makes one table of all shards.
+//! `mako-raft status`: one table of all replicas. The library's `verdict` judges their answers.
+//! `cluster.rs` makes one table of all shards.
 
 mod cluster;
-mod discovery;
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
@@ -13,25 +12,18 @@ use mako_raft::helper::status::{human_age, human_size};
 use mako_raft::shard::report::{DatabaseState, Report, Role, TlsMode};
 pub use mako_raft::shard::verdict::printable;
 use mako_raft::shard::verdict::{
-    self, accepts, check_stop, difference, health, leader, reached, split, voters, word, Problem,
+    accepts, check_stop, difference, health, leader, reached, split, voters, word, Problem,
 };
 use serde_json::json;
 
 use crate::arguments::Status;
 use crate::cluster::Cluster;
-use crate::replicas::Replicas;
-use crate::reported::Reported;
+use crate::replicas::{check_reached, Answers, Observed, Replicas, Timeout};
+use crate::reported::{hears, Reported};
 use crate::Unfinished;
-use discovery::{discover, Survey};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 const WAIT_INTERVAL: Duration = Duration::from_millis(100);
-/// The least time that the replicas get for an answer, however close the deadline of `--wait` is.
-const TIMEOUT_MIN: Duration = Duration::from_secs(1);
-/// `--can-stop` does not rely on an answer that is older than this.
-const ANSWER_AGE_MAX: Duration = Duration::from_millis(500);
-
-type Answers<'a> = verdict::Answers<'a, Reported>;
 
 impl From<Problem> for Unfinished {
     fn from(problem: Problem) -> Self {
@@ -51,110 +43,64 @@ struct Findings {
     conclusion: Result<String, Unfinished>,
 }
 
-/// A shard whose members are followed from one round to the next.
-pub struct Observed {
-    files: Replicas,
-    replicas: Replicas,
-}
-
-impl Observed {
-    pub fn new(replicas: Replicas) -> Self {
-        Self { files: replicas.as_written(), replicas }
-    }
-
-    /// The present members, and the names of those that answer.
-    pub fn members(&mut self, timeout: Duration) -> (Replicas, Vec<String>) {
-        self.look(&|| timeout, false, |replicas, answers| {
-            (replicas.clone(), reached(answers).map(|(name, _)| name).collect())
-        })
-    }
-
-    /// Whether the shard can do without all of these processes. Returns the one that leads.
-    pub fn can_stop(
-        &mut self,
-        names: &[String],
-        timeout: Duration,
-    ) -> Result<Option<String>, Unfinished> {
-        self.look(&|| timeout, true, |_, answers| Ok(check_stop(answers, names)?))
-    }
-
-    fn warn_of_shared_hosts(&self) {
-        for warning in self.replicas.shared_hosts() {
-            crate::complain(&format!("warning: {warning}"));
-        }
-    }
-
-    /// A shard without a name is identified by its first files, so files with more processes
-    /// describe another shard. Finds one that serves with only some of these processes.
-    fn smaller_shard(
-        &self,
-        timeout: Duration,
-        text: impl Fn(&Answers<'_>) -> String,
-    ) -> Option<Findings> {
-        let files = Some(&self.files).filter(|it| !it.is_named())?.of_any_shard();
-        let statuses = files.statuses(timeout.min(TIMEOUT_MIN)).into_iter();
-        let answers: Vec<_> = statuses.map(|(it, answer)| (it.name.as_str(), answer)).collect();
-        let leader = leader(&answers).filter(|it| it.shard_accepts_logs)?;
-        let peers = leader.processes.iter().map(|it| &it.process);
-        let members: Vec<String> = peers.chain([&leader.process]).cloned().collect();
-        let (members, new): (Vec<_>, Vec<_>) =
-            answers.into_iter().partition(|(name, _)| members.iter().any(|it| it == name));
-        let is_new = |it: &&Process| new.iter().any(|(name, _)| *name == it.name);
-        let command = |it: &Process| {
-            printable(&format!("mako-raft member add {} {}", it.name, it.peer_address()))
-        };
-        let commands: Vec<String> = files.processes().iter().filter(is_new).map(command).collect();
-        let problem = format!(
-            "These files list processes that the running shard does not have. Editing a file adds \
-             no member. With the shard's previous files, run {} (see docs/membership.md).",
-            commands.join(", then ")
-        );
-        (!commands.is_empty()).then(|| Findings {
-            text: text(&members),
-            conclusion: Err(Unfinished::NotYet(problem)),
-        })
-    }
-
-    /// Asks the replicas, and passes their answers to `read`.
-    fn look<T>(
-        &mut self,
-        timeout: &dyn Fn() -> Duration,
-        must_be_fresh: bool,
-        read: impl FnOnce(&Replicas, &Answers<'_>) -> T,
-    ) -> T {
-        let survey;
-        (self.replicas, survey) =
-            discover(&self.replicas, &self.files, |it| ask(it, timeout(), must_be_fresh));
-        let (names, answers): (Vec<_>, Vec<_>) = survey.into_iter().unzip();
-        read(&self.replicas, &names.iter().map(String::as_str).zip(answers).collect::<Vec<_>>())
-    }
-}
-
-/// The status of the shard's leader, if one answers.
-pub fn leader_of(replicas: &Replicas, timeout: Duration) -> Option<Report> {
-    Observed::new(replicas.clone()).look(&|| timeout, false, |_, answers| leader(answers).cloned())
+/// A shard without a name is identified by its first files, so files with more processes describe
+/// another shard. Recognises one that serves with only some of these processes.
+fn smaller_shard(
+    files: &Replicas,
+    answers: &Answers<'_>,
+    text: impl Fn(&Answers<'_>) -> String,
+) -> Option<Findings> {
+    let leader = leader(answers).filter(|it| it.shard_accepts_logs)?;
+    let is_member = |name: &str| leader.process == name || leader.peer(name).is_some();
+    let members: Vec<_> = answers.iter().filter(|(name, _)| is_member(name)).cloned().collect();
+    let command = |it: &Process| {
+        printable(&format!("mako-raft member add {} {}", it.name, it.peer_address()))
+    };
+    let new = files.processes().iter().filter(|it| !is_member(&it.name));
+    let commands: Vec<String> = new.map(command).collect();
+    let problem = format!(
+        "These files list processes that the running shard does not have. Editing a file adds \
+         no member. With the shard's previous files, run {} (see docs/membership.md).",
+        commands.join(", then ")
+    );
+    (!commands.is_empty())
+        .then(|| Findings { text: text(&members), conclusion: Err(Unfinished::NotYet(problem)) })
 }
 
 pub fn run(arguments: &Status) -> Result<String, Unfinished> {
     if let Some(cluster) = Cluster::named_by(&arguments.shard.files)? {
         return cluster::run(&cluster, arguments);
     }
-    let mut shard = Observed::new(Replicas::of(&arguments.shard)?);
+    let mut shard = Observed::new(&Replicas::of(&arguments.shard)?);
     let result = repeat(arguments, |timeout| {
         let text = |answers: &Answers<'_>| match arguments.json {
             true => document(answers),
             false => described(answers),
         };
-        let findings = shard.look(timeout, arguments.can_stop.is_some(), |replicas, answers| {
-            Findings { text: text(answers), conclusion: conclude(replicas, answers, arguments) }
-        });
-        let may_run_elsewhere = matches!(findings.conclusion, Err(Unfinished::Failed(_)));
-        let smaller = may_run_elsewhere.then(|| shard.smaller_shard(timeout(), text));
-        smaller.flatten().unwrap_or(findings)
+        let findings =
+            shard.look_with(timeout, arguments.can_stop.is_some(), |replicas, answers| Findings {
+                text: text(answers),
+                conclusion: conclude(replicas, answers, arguments),
+            });
+        if shard.files().is_named() || !matches!(findings.conclusion, Err(Unfinished::Failed(_))) {
+            return findings;
+        }
+        let recognise = |answers: &Answers<'_>| smaller_shard(shard.files(), answers, text);
+        shard.look_at_any_shard(timeout().shortest(), recognise).unwrap_or(findings)
     });
-    shard.warn_of_shared_hosts();
-    shard.replicas.note_if_stale(&shard.replicas.table());
+    warn_of_setup(&shard, "");
     result
+}
+
+/// Prints the mistakes in the placement of the voters, in the files and in the options.
+fn warn_of_setup(shard: &Observed, prefix: &str) {
+    let members = shard.members();
+    let unknown = members.unlisted().into_iter().filter(|it| shard.files().process(it).is_err());
+    let unknown = unknown.map(|name| format!("--address names {name:?}, which is no known member"));
+    let stale = members.stale_files().map(str::to_owned);
+    for warning in members.shared_hosts().into_iter().chain(stale).chain(unknown) {
+        crate::complain(&format!("warning: {prefix}{warning}"));
+    }
 }
 
 fn conclude(
@@ -162,6 +108,15 @@ fn conclude(
     answers: &Answers<'_>,
     arguments: &Status,
 ) -> Result<String, Unfinished> {
+    if let Err(cause) = check_reached(answers) {
+        return Err(match &arguments.can_stop {
+            Some(name) if replicas.process(name).is_err() => replicas.unknown(name, &cause),
+            _ => Unfinished::Failed(format!(
+                "The state of the shard is unknown, because {cause}. If this machine reaches the \
+                 replicas at other addresses than their own, give those with --address."
+            )),
+        });
+    }
     match &arguments.can_stop {
         Some(name) => can_stop(answers, &printable(&replicas.process(name)?.name)),
         None => Ok(health(answers).map(|()| String::new())?),
@@ -171,12 +126,12 @@ fn conclude(
 /// Looks as often as `--watch` and `--wait` demand. `look` gets the time for an answer.
 fn repeat(
     arguments: &Status,
-    mut look: impl FnMut(&(dyn Fn() -> Duration + Sync)) -> Findings,
+    mut look: impl FnMut(&(dyn Fn() -> Timeout + Sync)) -> Findings,
 ) -> Result<String, Unfinished> {
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
     let time_left = || deadline.map(|it| it.saturating_duration_since(Instant::now()));
-    let timeout =
-        || time_left().map_or(Duration::MAX, |left| left.max(TIMEOUT_MIN)).min(arguments.timeout);
+    let limit = arguments.timeout;
+    let timeout = || Timeout { base: time_left().unwrap_or(limit).max(Timeout::MIN), limit };
     loop {
         let Findings { text, conclusion } = look(&timeout);
         if let Err(wrong @ Unfinished::Arguments(_)) = conclusion {
@@ -206,21 +161,6 @@ fn repeat(
             }
         };
     }
-}
-
-/// Asks all replicas. The answers grow old while a silent replica is awaited, so with
-/// `must_be_fresh` those that have answered are then asked again.
-fn ask(replicas: &Replicas, timeout: Duration, must_be_fresh: bool) -> Survey {
-    let start = Instant::now();
-    let mut answers = replicas.statuses(timeout);
-    if must_be_fresh && start.elapsed() > ANSWER_AGE_MAX {
-        std::thread::scope(|scope| {
-            for (process, answer) in answers.iter_mut().filter(|(_, answer)| answer.is_ok()) {
-                scope.spawn(move || *answer = replicas.status(process, timeout.min(TIMEOUT_MIN)));
-            }
-        });
-    }
-    answers.into_iter().map(|(process, answer)| (process.name.clone(), answer)).collect()
 }
 
 /// The line that allows the operator to stop the process `name`.
@@ -259,6 +199,10 @@ fn described(answers: &Answers<'_>) -> String {
         + &verdict(answers)
         + "\n"
         + &facts(answers)
+        + &leader(answers)
+            .and_then(|it| it.cluster.as_ref())
+            .map(cluster::describe)
+            .unwrap_or_default()
         + &notes(answers)
 }
 
@@ -277,17 +221,25 @@ fn facts(answers: &Answers<'_>) -> String {
     format!("{name}Level: {level}. Preferred leader: {preferred}. Last backup: {backup}.\n")
 }
 
-/// A line for each voter that does not count, stall, snapshot operation and piece of advice.
+/// A shard's warnings, one on each line. The status of a cluster prints the same lines.
 fn notes(answers: &Answers<'_>) -> String {
     let mut text = difference(answers).map_or_else(String::new, |problem| problem + "\n");
     text.extend(last_executor(answers));
-    text.extend(leader(answers).and_then(|it| it.cluster.as_ref()).map(cluster::describe));
     text.extend(cluster::refusals(answers).map(|it| format!("Warning: {it}.\n")));
     if let Some(note) = leader(answers).and_then(|it| it.host_format.as_ref()?.note.as_ref()) {
         text += &format!("{}.\n", printable(note));
     }
     if let Some(voters) = voters(answers) {
         text.extend(voters.problems().map(|problem| format!("{problem}\n")));
+    }
+    for (name, _) in answers.iter().filter(|(_, answer)| answer.is_err()) {
+        if leader(answers).is_some_and(|leader| hears(leader, name)) {
+            text += &format!(
+                "{}: the leader hears it, so it is running. Check the path to its status port, or \
+                 give one with --address\n",
+                printable(name)
+            );
+        }
     }
     for (name, answer) in reached(answers) {
         for stall in answer.stalls.iter().flatten() {
@@ -390,13 +342,18 @@ fn verdict(answers: &Answers<'_>) -> String {
     if let Some(groups) = split(answers) {
         return format!("The shard is split into {groups}.");
     }
+    if check_reached(answers).is_err() {
+        return "No replica could be asked.".to_owned();
+    }
     if !accepts(answers) {
         let reasons = answers.iter().flat_map(|(_, answer)| answer);
         let reason = reasons.filter_map(|answer| answer.reason.as_deref()).next();
-        return format!(
-            "The shard accepts no logs: {}.",
-            printable(reason.unwrap_or("no replica is reachable"))
-        );
+        let caveat = match 2 * reached(answers).count() < answers.len() {
+            true => " That is the view of a minority, because the other replicas were not reached.",
+            false => "",
+        };
+        let reason = printable(reason.unwrap_or("no leader was reached"));
+        return format!("The shard accepts no logs: {reason}.{caveat}");
     }
     let text = match voters(answers) {
         Some(it) => format!("The shard accepts logs. {}", tolerance_sentence(it.tolerance())),
