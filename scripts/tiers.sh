@@ -7,6 +7,8 @@ long_rust_tests=(
   profiles::a_calm_shard
   profiles::every_rare_situation
   page::the_page_
+  remote::table::a_cluster_
+  remote::table::a_shard_with_forwards_in_the_files
 )
 
 # The C and C++ tests of the first tier. Each line has a pattern for their names, and the CMake targets that they need.

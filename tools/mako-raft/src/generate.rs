@@ -13,7 +13,8 @@ const DESCRIPTION: &str = "\
 mako-raft is the operator's tool for shards that replicate their logs with the mako-raft library. \
 Commands that talk to a shard read the same YAML files as its replicas. They query replicas over \
 their status ports, and send requests that change something over the control socket of a replica \
-on the same machine.";
+on the same machine. With --operator, all requests go to the status ports. --address and --certs \
+then replace the addresses and the TLS paths in the files.";
 
 const ENVIRONMENT: &[(&str, &str)] = &[
     (

@@ -22,7 +22,7 @@ type Survey = Vec<(String, Result<Reported, String>)>;
 /// How long the replicas get for an answer.
 #[derive(Clone, Copy)]
 pub struct Timeout {
-    /// For nearby replicas. Distant ones get more.
+    /// Distant replicas get more if they need it, up to `limit`.
     pub base: Duration,
     pub limit: Duration,
 }
@@ -31,15 +31,15 @@ impl Timeout {
     pub const FULL: Self = Self { base: STATUS_TIMEOUT, limit: STATUS_TIMEOUT };
     /// For a command that a silent replica must not hold up.
     pub const POLL: Self = Self { base: Duration::from_secs(2), limit: STATUS_TIMEOUT };
-    /// The least time for an answer.
-    pub const MIN: Duration = Duration::from_secs(1);
+    /// The least time for the answer of a nearby replica.
+    const MIN: Duration = Duration::from_secs(1);
 
     pub fn shortest(self) -> Self {
         Self { base: Self::MIN, ..self }
     }
 
     fn of(self, shard: &Replicas) -> Duration {
-        shard.scaled(self.base).min(self.limit)
+        self.base.max(shard.scaled(Self::MIN)).min(self.limit)
     }
 }
 

@@ -131,7 +131,7 @@ fn repeat(
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
     let time_left = || deadline.map(|it| it.saturating_duration_since(Instant::now()));
     let limit = arguments.timeout;
-    let timeout = || Timeout { base: time_left().unwrap_or(limit).max(Timeout::MIN), limit };
+    let timeout = || Timeout { base: time_left().unwrap_or(limit), limit };
     loop {
         let Findings { text, conclusion } = look(&timeout);
         if let Err(wrong @ Unfinished::Arguments(_)) = conclusion {
