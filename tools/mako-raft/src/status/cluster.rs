@@ -1,16 +1,14 @@
 //! `mako-raft status` with a cluster file: one row for each shard.
 
-use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use mako_raft::shard::report::ClusterReport;
+use mako_raft::shard::verdict::{accepts, leader, printable, reached, split, voters, word};
 
-use super::{
-    accepts, check_reached, conclude, document, leader, notes, printable, reached, repeat, split,
-    verdict, voters, warn_of_setup, word, Answers, Findings, Observed,
-};
+use super::render::{document, notes, verdict};
+use super::{conclude, repeat, warn_of_setup, Findings};
 use crate::arguments::Status;
 use crate::cluster::{worst, Cluster};
+use crate::replicas::{check_reached, Answers, Observed};
 use crate::Unfinished;
 
 const HEADS: [&str; 8] =
@@ -87,19 +85,4 @@ fn row(number: usize, answers: &Answers<'_>) -> [String; HEADS.len()] {
         cell(voters(answers).map(|it| it.tolerance().to_string())),
         cell(cluster.and_then(|it| it.waits_for).map(|shard| format!("shard {shard}"))),
     ]
-}
-
-/// The refusals between this shard and processes that claim to be another, each of them once.
-pub fn refusals(answers: &Answers<'_>) -> impl Iterator<Item = String> {
-    let all = reached(answers).flat_map(|(_, it)| &it.cluster).flat_map(|it| &it.refusals);
-    all.map(|it| printable(it)).collect::<BTreeSet<_>>().into_iter()
-}
-
-/// The line about the cluster in the status of one shard.
-pub fn describe(it: &ClusterReport) -> String {
-    let ClusterReport { name, shard, shards, epoch, watermark, .. } = it;
-    format!(
-        "Shard {shard} of {shards} in the cluster {name:?}: epoch {epoch}, {}, watermark {watermark}.\n",
-        word(&it.state)
-    )
 }

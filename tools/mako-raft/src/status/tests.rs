@@ -2,7 +2,8 @@
 
 use serde_json::{json, Value};
 
-use super::{printable, Reported, Unfinished};
+use super::{printable, Unfinished};
+use crate::reported::Reported;
 
 /// The answers are JSON, so that a test can omit what an earlier release does not send.
 type Answers<'a> = [(&'a str, Result<Value, String>)];
