@@ -4,6 +4,7 @@
 # A Rust test is in the first tier unless its name contains one of these.
 long_rust_tests=(
   profiles::whole_ranges::
+  slow_hosts::a_message_waits_
   profiles::a_calm_shard
   profiles::every_rare_situation
   page::the_page_

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "tls")]
 mod certificates;
+mod slow_hosts;
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};

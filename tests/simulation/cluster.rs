@@ -1,11 +1,12 @@
 //! Several shards of the bank, with transfers between them.
 
 use mako_raft::shard::report::ClusterState;
+use mako_raft::types::cluster::{Exchange, Traffic};
 
 use crate::script::{bank, gathered, process, serving, status, step_until};
 use crate::sim::checks::recovery::bank::{await_service, have_gathered};
 use crate::sim::checks::recovery::finish;
-use crate::sim::checks::{ensure, Checked};
+use crate::sim::checks::{ensure, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::links::{block, both_ways, set, unblock};
 use crate::sim::faults::staging;
@@ -15,7 +16,7 @@ use crate::sim::plan::{Feature, Plan, Profile, Request};
 use crate::sim::run::run_world;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
-use crate::sim::world::World;
+use crate::sim::world::{MachineId, World};
 
 #[test]
 fn a_host_that_breaks_a_rule_is_found() {
@@ -86,18 +87,76 @@ fn names_calls(world: &World) -> bool {
     replicas.any(|it| it.replica.status().cluster.is_some_and(|it| it.failing_calls.is_some()))
 }
 
+fn move_leaders(
+    seed: u64,
+    paths: &[(MachineId, MachineId)],
+    loss: Loss,
+) -> Result<World, Violation> {
+    let mut world = gathered(seed, &[])?;
+    set(&mut world, paths, loss, true);
+    world.run_ms(15_000)?;
+    assert!(names_calls(&world) && await_service(&mut world, 1_000)?, "seed {seed}");
+    assert_ne!([0, 1].map(|it| world.executing(it)), [Some(0), Some(3)], "seed {seed}");
+    Ok(world)
+}
+
+#[test]
+fn leaders_move_if_a_link_loses_only_their_large_calls() -> Checked {
+    move_leaders(0, &[(0, 3)], Loss::LargeCalls)?;
+    move_leaders(1, &[(3, 0)], Loss::LargeCalls).map(drop)
+}
+
 #[test]
 fn leaders_move_if_a_link_loses_only_their_calls() -> Checked {
     for (seed, paths) in (0..).zip([&[(0, 3)][..], &[(3, 0)], &[(0, 3), (3, 0)]]) {
-        let mut world = gathered(seed, &[])?;
+        let mut world = move_leaders(seed, paths, Loss::Calls)?;
         let epoch = |world: &World| status(world, 0).cluster.map(|it| it.epoch);
-        set(&mut world, paths, Loss::Calls, true);
-        world.run_ms(15_000)?;
-        assert!(names_calls(&world) && await_service(&mut world, 1_000)?, "seed {seed}");
         let settled = epoch(&world);
         world.run_ms(70_000)?;
         assert!(epoch(&world) == settled && !names_calls(&world), "seed {seed}");
     }
+    Ok(())
+}
+
+/// A failure before the first lock, which does not end the epoch.
+fn fail_exchange(world: &mut World, traffic: Traffic, bytes: usize) {
+    let exchange = Exchange { shard: 1, traffic, bytes };
+    world.ask(0, |it| it.cluster_exchange(exchange, Err("it has failed".to_owned())));
+}
+
+#[test]
+fn failures_end_no_epoch_while_exchanges_of_their_length_succeed() -> Checked {
+    for (traffic, bytes, is_harmless) in [
+        (Traffic::Call, 0, true),
+        (Traffic::Call, 9_000, true),
+        (Traffic::Reply, 9_000, true),
+        (Traffic::Call, 9_001, false),
+    ] {
+        let mut world = gathered(0, &[])?;
+        let epoch = |world: &World| status(world, 0).cluster.map(|it| it.epoch);
+        let before = epoch(&world);
+        for _ in 0..6 {
+            fail_exchange(&mut world, traffic, bytes);
+            world.run_ms(2_000)?;
+        }
+        assert_eq!([epoch(&world) == before, !names_calls(&world)], [is_harmless; 2], "{bytes}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_reset_and_the_later_death_of_that_leader_are_not_failing_calls() -> Checked {
+    let mut world = gathered(0, &[])?;
+    fail_exchange(&mut world, Traffic::Call, 1 << 20);
+    world.run_ms(5_000)?;
+    world.kill(3, "crash");
+    for _ in 0..10 {
+        fail_exchange(&mut world, Traffic::Call, 100);
+        world.run_ms(50)?;
+    }
+    world.start(3);
+    world.run_ms(5_000)?;
+    assert!(!names_calls(&world) && await_service(&mut world, 1_000)?);
     Ok(())
 }
 

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <cstring>
 #include <string>
+#include <vector>
 
 #include "../host/violation.h"
 
@@ -25,13 +26,15 @@ struct Message {
 
   static Message decode(const std::string& bytes) {
     Message message{};
-    require(bytes.size() == sizeof message, "a call has the wrong length");
+    require(bytes.size() >= sizeof message, "a call is too short");
     std::memcpy(&message, bytes.data(), sizeof message);
     return message;
   }
 
-  void send(const mako_raft::Channel& channel) const {
-    channel.send(this, sizeof *this, kCallTimeout);
+  void send(const mako_raft::Channel& channel, size_t padding = 0) const {
+    std::vector<char> bytes(sizeof *this + padding);
+    std::memcpy(bytes.data(), this, sizeof *this);
+    channel.send(bytes.data(), bytes.size(), kCallTimeout);
   }
 };
 

@@ -16,7 +16,8 @@
 class Helper {
  public:
   // Other shards may call before its first start.
-  Helper(Ledger* ledger, const mako_raft::Cluster* cluster) : ledger_(ledger), cluster_(*cluster) {
+  Helper(Ledger* ledger, const mako_raft::Cluster* cluster, size_t padding)
+      : ledger_(ledger), cluster_(*cluster), padding_(padding) {
     if (!cluster_) return;
     cluster_.set_accepts_channels(true);
     thread_ = std::thread([this] { accept(); });
@@ -61,8 +62,9 @@ class Helper {
         Message message = Message::decode(channel.next_call());
         const bool is_done = execute(channel, &message);
         holds_lock = is_done && message.kind == Message::kLock;
+        const size_t padding = message.kind == Message::kInstall ? padding_ : 0;
         message.kind = is_done ? Message::kDone : Message::kRefused;
-        message.send(channel);
+        message.send(channel, padding);
       }
     } catch (const mako_raft::ChannelError&) {
       if (holds_lock) cluster_.call_failed(channel.epoch());
@@ -88,6 +90,7 @@ class Helper {
 
   Ledger* const ledger_;
   const mako_raft::Cluster& cluster_;
+  const size_t padding_;
   std::mutex mutex_;
   std::condition_variable unlocked_;
   uint64_t epoch_ = 0;

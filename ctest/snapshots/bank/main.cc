@@ -23,6 +23,8 @@ std::map<std::string, int64_t> default_knobs() {
       {"eager", 0},         // They submit and promise in each tick, as they always do in a cluster.
       {"markers", 1},       // They sometimes submit a log without a timestamp.
       {"cross_percent", 30},  // In a cluster: the share of transfers to other shards.
+      {"call_padding", 0},    // Bytes added to each call that installs. Read at the start.
+      {"reply_padding", 0},   // The same for its reply.
       {"scripted", 0},        // The partitions below this number act only on commands.
       {"save_ms", 100},       // The duration of a scan.
       {"undo", 0},            // It offers the undo callback. Read at the start.

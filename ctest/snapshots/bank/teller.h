@@ -12,8 +12,9 @@
 // A transfer whose account is locked is skipped.
 class Teller {
  public:
-  Teller(uint32_t id, Partition* partition, Ledger* ledger, const mako_raft::Cluster* cluster)
-      : id_(id), partition_(*partition), ledger_(*ledger), cluster_(*cluster) {}
+  Teller(uint32_t id, Partition* partition, Ledger* ledger, const mako_raft::Cluster* cluster,
+         size_t padding)
+      : id_(id), partition_(*partition), ledger_(*ledger), cluster_(*cluster), padding_(padding) {}
 
   // `to` is an account of `shard`, which may be this one.
   void transfer(uint32_t from, uint32_t shard, uint32_t to, int64_t amount) {
@@ -40,7 +41,7 @@ class Teller {
       if (message.kind == Message::kRefused) return;
       message.kind = Message::kInstall;
       message.timestamp = partition_.pay(from, message.amount, message.timestamp);
-      message.send(channel);
+      message.send(channel, padding_);
       if (Message::decode(channel.receive(kCallTimeout)).kind == Message::kDone) return;
     } catch (const mako_raft::ChannelError&) {
       channel = mako_raft::Channel();
@@ -52,6 +53,7 @@ class Teller {
   Partition& partition_;
   Ledger& ledger_;
   const mako_raft::Cluster& cluster_;
+  const size_t padding_;
   std::vector<mako_raft::Channel> channels_{cluster_.shards()};
 };
 

@@ -73,7 +73,7 @@ class Workers {
   // Only promises move the watermark of a cluster, so there every worker makes one in each tick.
   void work(uint32_t id) {
     Partition& partition = partitions_[id];
-    Teller teller(id, &partition, ledger_, &cluster_);
+    Teller teller(id, &partition, ledger_, &cluster_, knobs_["call_padding"]);
     std::minstd_rand random(std::random_device{}());
     if (!gate_.enter()) return;
     for (; gate_.checkpoint([&] { partition.submit_batch(); }); wait_for_tick()) {
@@ -116,7 +116,7 @@ class Workers {
   const Knobs& knobs_;
   const int64_t tick_ms_ = knobs_["tick_ms"];
   const mako_raft::Cluster cluster_;
-  Helper helper_{ledger_, &cluster_};
+  Helper helper_{ledger_, &cluster_, static_cast<size_t>(knobs_["reply_padding"])};
   Service service_;
   mako_raft::WorkerGate gate_;
   std::deque<Partition> partitions_;

@@ -217,7 +217,7 @@ impl Cluster {
         replica.set_accepts_channels(self.0.channels.is_accepting());
         for incident in self.0.channels.take_incidents() {
             match incident {
-                Incident::Failure(shard, cause) => replica.cluster_channel_failed(shard, cause),
+                Incident::Exchange(exchange, result) => replica.cluster_exchange(exchange, result),
                 Incident::Untrusted(epoch) => _ = replica.end_cluster_epoch(epoch),
             }
         }

@@ -13,6 +13,8 @@ use crate::sys::descriptors;
 
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 const UNACKNOWLEDGED_MS: u32 = 5_000;
+/// These take as long.
+const KEEP_ALIVE_PROBES: u32 = 4;
 
 /// Begins to connect to `address`.
 pub fn dial(address: SocketAddr) -> io::Result<TcpStream> {
@@ -38,6 +40,14 @@ pub fn keep_alive(stream: &TcpStream) -> io::Result<()> {
     // Some sandboxes lack this option, and must not make every peer seem absent.
     let _ = sockopt::set_tcp_user_timeout(stream, UNACKNOWLEDGED_MS);
     Ok(())
+}
+
+/// Lifts the timeout of [`keep_alive`], which also fires if the reader is merely busy. The caller
+/// must then watch its unacknowledged bytes itself.
+pub fn allow_closed_window(stream: &TcpStream) {
+    // Some sandboxes lack these options.
+    let _ = sockopt::set_tcp_keepcnt(stream, KEEP_ALIVE_PROBES);
+    let _ = sockopt::set_tcp_user_timeout(stream, 0);
 }
 
 /// Whether a dialled socket is connected yet. An error means that the attempt has failed.

@@ -100,12 +100,24 @@ impl Firewall {
 
     /// Drops all packets of these connections from now on, at both ends.
     pub fn drop_connections(&self, connections: &[Connection]) {
+        self.block_connections(connections, Verdict::Drop);
+    }
+
+    /// Resets each of these connections at its next packet.
+    pub fn reset_connections(&self, connections: &[Connection]) {
+        for host in &self.hosts {
+            host.run("add rule ip test input tcp flags & rst == rst accept");
+        }
+        self.block_connections(connections, Verdict::Reset);
+    }
+
+    fn block_connections(&self, connections: &[Connection], verdict: Verdict) {
         let rules =
             connections.iter().flat_map(|it| [(it.local, it.remote), (it.remote, it.local)]);
         let rules = rules.map(|(from, to)| {
             let source = format!("ip saddr {} tcp sport {}", from.ip(), from.port());
             let destination = format!("ip daddr {} tcp dport {}", to.ip(), to.port());
-            format!("add rule ip test input {source} {destination} drop")
+            format!("add rule ip test input {source} {destination} {}", verdict.statement())
         });
         let script = rules.collect::<Vec<_>>().join("; ");
         // In parallel, so that all connections fail at about the same moment.

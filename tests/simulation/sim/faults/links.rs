@@ -170,8 +170,9 @@ pub fn lose_calls(world: &mut World, machine: MachineId) -> Struck {
     let Some(leader) = world.executing(world.machines[machine].shard) else { return Ok(false) };
     let leaders: Vec<_> = world.shards().filter_map(|it| world.executing(it)).collect();
     let (paths, ms) = (both_ways(&[leader], &leaders), world.cx.random.within(2_000, 12_000));
-    set(world, &paths, Loss::Calls, true);
+    let loss = if ms % 2 == 0 { Loss::Calls } else { Loss::LargeCalls };
+    set(world, &paths, loss, true);
     world.run_ms(ms)?;
-    set(world, &paths, Loss::Calls, false);
+    set(world, &paths, loss, false);
     Ok(true)
 }

@@ -2,7 +2,7 @@
 
 use mako_raft::types::cluster::{ClusterMessage, Heartbeat, Seal, ShardReport};
 
-use super::network::Loss;
+use super::network::{Loss, SMALL_FRAME_BYTES};
 use super::{LifeId, MachineId, World};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
@@ -13,7 +13,7 @@ use crate::sim::process::Input;
 /// The longest way within a region, and that of a late message.
 const NEAR_US: u64 = 200;
 const LATE_US: u64 = 3_000_000;
-/// A channel fails this long after a call that the network has dropped.
+/// A channel fails this long after a message that the network has dropped.
 const CHANNEL_FAILURE_US: u64 = 800_000;
 
 fn is_unlucky(world: &mut World, permille: u64) -> bool {
@@ -42,11 +42,10 @@ pub(super) fn collect(world: &mut World, from: MachineId) -> Checked {
         world.cx.transfers.record(shard, shards, part)?;
     }
     for call in std::mem::take(&mut world.cx.calls) {
-        if world.network.loses(from, call.to, Loss::Calls) {
-            let caller = call.caller.machine;
-            let shard = world.machines[if from == caller { call.to } else { from }].shard as u16;
+        let (exchange, loses) = (call.exchange(), |loss| world.network.loses(from, call.to, loss));
+        if loses(Loss::Calls) || exchange.bytes > SMALL_FRAME_BYTES && loses(Loss::LargeCalls) {
             world.after(CHANNEL_FAILURE_US, move |world| {
-                world.ask(caller, |it| it.cluster_channel_failed(shard, "it was lost".to_owned()));
+                world.ask(from, |it| it.cluster_exchange(exchange, Err("it was lost".to_owned())));
             });
             continue;
         }

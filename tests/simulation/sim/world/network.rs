@@ -22,7 +22,7 @@ pub type Side = usize;
 /// The transport drops bulk frames for a peer that has this many bytes waiting.
 const BACKLOG_BYTES_MAX: usize = 8 << 20;
 /// A path that loses large frames carries those up to this size.
-const SMALL_FRAME_BYTES: usize = 1_400;
+pub const SMALL_FRAME_BYTES: usize = 1_400;
 /// The transport closes a connection that is silent, or whose bulk frames stall, for this long.
 const SILENCE_US: u64 = 5_000_000;
 pub const STALL_US: u64 = 3_000_000;
@@ -78,13 +78,15 @@ pub enum Loss {
     LargeFrames,
     /// Only the host's calls to other shards.
     Calls,
+    /// Only the large ones among those calls and their replies.
+    LargeCalls,
 }
 
 /// The way from one machine to another.
 #[derive(Clone, Copy, Default)]
 struct Path {
     /// The number of faults, by [`Loss`].
-    faults: [u32; 3],
+    faults: [u32; 4],
     /// When it was last blocked or freed.
     since_us: u64,
     /// When it last lost a large frame.

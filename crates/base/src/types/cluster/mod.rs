@@ -5,10 +5,12 @@
 //! - `heartbeat.rs`: what all voters tell each other
 //! - `message.rs`: the messages on a link between two shards
 //! - `directory.rs`: which processes are believed to belong to the other shards
+//! - `exchange.rs`: what the host's calls show about a link
 //! - `status.rs`: what the host and the operator are told
 
 mod directory;
 mod epoch;
+mod exchange;
 mod heartbeat;
 mod message;
 mod report;
@@ -22,6 +24,7 @@ use super::reader::{Malformed, Reader};
 
 pub use directory::{Contact, Directory, Listing};
 pub use epoch::{ClusterEntry, ClusterEpoch, Opening, Participant, Place, Seal};
+pub use exchange::{Exchange, Traffic};
 pub use heartbeat::{Heartbeat, HEARTBEAT_MS};
 pub use message::{ChannelRequest, ClusterMessage, Hello, ShardIdentity};
 pub use report::{BackupStage, Incarnations, ShardMember, ShardReport};

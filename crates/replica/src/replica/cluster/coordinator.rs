@@ -241,10 +241,13 @@ impl Cluster {
         matches!(self.stage, Stage::Running(_)) && !self.reports.has_expired(shard, now)
     }
 
+    pub fn last_report(&self, shard: u16) -> Option<&ShardReport> {
+        self.reports.known().find(|&(it, _)| it == shard).map(|(_, report)| report)
+    }
+
     /// The report of another shard, if it is still being repeated.
     pub fn fresh_report(&self, shard: u16, now: Time) -> Option<&ShardReport> {
-        let (_, report) = self.reports.known().find(|&(it, _)| it == shard)?;
-        (!self.reports.has_expired(shard, now)).then_some(report)
+        self.last_report(shard).filter(|_| !self.reports.has_expired(shard, now))
     }
 
     /// The incarnations of all leaders, while this one executes `epoch`.

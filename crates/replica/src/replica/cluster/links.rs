@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::calls::Calls;
 use crate::ids::Time;
-use crate::types::cluster::{Heartbeat, Place, ShardReport, HEARTBEAT_MS};
+use crate::types::cluster::{Exchange, Heartbeat, Place, ShardReport, HEARTBEAT_MS};
 use crate::types::message::{LeaderLink, ShardReach};
 
 /// The default has no other shards.
@@ -52,9 +52,23 @@ impl ShardLinks {
         &self.calls
     }
 
-    /// See [`Calls::channel_failed`].
-    pub fn channel_failed(&mut self, shard: u16, report: &ShardReport, cause: String, now: Time) {
-        self.has_changed |= self.calls.channel_failed(shard, report, cause, now);
+    /// Takes the result of an exchange with the sender of `report`.
+    pub fn exchanged(
+        &mut self,
+        exchange: Exchange,
+        result: Result<(), String>,
+        report: &ShardReport,
+        now: Time,
+    ) {
+        match result {
+            Ok(()) => self.has_changed |= self.calls.succeeded(exchange, &report.leader.name),
+            Err(cause) => self.calls.failed(exchange, report, cause, now),
+        }
+    }
+
+    /// See [`Calls::leader_reported`].
+    pub fn leader_reported(&mut self, shard: u16, report: &ShardReport, now: Time) {
+        self.has_changed |= self.calls.leader_reported(shard, report, now);
     }
 
     /// See [`Calls::epoch_failed`].

@@ -6,8 +6,8 @@ use crate::replica::cluster::{Cluster, View};
 use crate::replica::control::Control;
 use crate::replica::host::Host;
 use crate::types::cluster::{
-    BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, Opening, ShardMember,
-    ShardReport,
+    BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, Exchange, Opening,
+    ShardMember, ShardReport,
 };
 
 /// A leader that should hand over delays the next opening by at most this many election timeouts.
@@ -27,6 +27,7 @@ impl Replica {
     pub fn cluster_report(&mut self, shard: u16, report: ShardReport) {
         let (is_wanted, now) = (self.wants_cluster_reports(), self.clock.moment());
         let Some(cluster) = self.cluster.as_mut().filter(|_| is_wanted) else { return };
+        self.shard_links.leader_reported(shard, &report, now);
         if cluster.receive(shard, report, now) {
             self.clock.mark_active();
         }
@@ -41,11 +42,15 @@ impl Replica {
         self.with_host(|host, view| host.call_failed(epoch, view));
     }
 
-    /// A channel to the leader of `shard` has failed, or could not be opened.
-    pub fn cluster_channel_failed(&mut self, shard: u16, cause: String) {
-        let now = self.clock.moment();
-        if let Some(report) = self.cluster.as_deref().and_then(|it| it.fresh_report(shard, now)) {
-            self.shard_links.channel_failed(shard, report, cause, now);
+    /// An exchange with another shard's leader has succeeded, or has failed with this cause.
+    pub fn cluster_exchange(&mut self, exchange: Exchange, result: Result<(), String>) {
+        let (Some(cluster), now) = (self.cluster.as_deref(), self.clock.moment()) else { return };
+        let report = match result {
+            Ok(()) => cluster.last_report(exchange.shard),
+            Err(_) => cluster.fresh_report(exchange.shard, now),
+        };
+        if let Some(report) = report {
+            self.shard_links.exchanged(exchange, result, report, now);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::network::{Firewall, Network};
+use crate::network::{Connection, Firewall, Network};
 use crate::shard::Plan;
 use crate::shards::{self, Shards};
 
@@ -11,6 +11,9 @@ cases! {
     a_link_between_followers_that_fails_one_way_is_named,
     connections_between_shards_that_a_firewall_forgets_are_replaced,
     leaders_move_if_only_their_calls_are_dropped,
+    leaders_move_if_only_large_calls_are_dropped,
+    leaders_move_if_only_large_replies_are_dropped,
+    a_reset_and_a_later_crash_leave_no_alarm,
 }
 
 /// A shard, and one of its replicas.
@@ -36,9 +39,7 @@ fn a_link_between_followers_that_fails_one_way_is_named(plan: Plan) {
 
 fn connections_between_shards_that_a_firewall_forgets_are_replaced(plan: Plan) {
     let mut cluster = Cluster::start(plan);
-    let of_other_shard = [3, 4, 5].map(|host| Network::address(host, 0).into());
-    let all = (0..3).flat_map(|host| cluster.network.host(host).connections());
-    let forgotten: Vec<_> = all.filter(|it| of_other_shard.contains(&it.remote.ip())).collect();
+    let forgotten = cluster.connections_between_shards();
     let (epoch, began) = (cluster.shards.epoch(), Instant::now());
     cluster.firewall.drop_connections(&forgotten);
     // The first lock on a forgotten channel ends the epoch.
@@ -53,13 +54,49 @@ fn leaders_move_if_only_their_calls_are_dropped(plan: Plan) {
     let Cluster { mut shards, network, firewall } = Cluster::start(plan);
     let region = shards.await_region();
     firewall.drop_calls(network.place(1, region));
+    await_move(&mut shards, region, "calls");
+}
+
+fn leaders_move_if_only_large_calls_are_dropped(plan: Plan) {
+    drop_large_packets(plan.knobs("call_padding=4000"), "calls");
+}
+
+fn leaders_move_if_only_large_replies_are_dropped(plan: Plan) {
+    drop_large_packets(plan.knobs("reply_padding=4000"), "replies");
+}
+
+/// A short call succeeds before each one that fails.
+fn drop_large_packets(plan: Plan, what: &str) {
+    let Cluster { mut shards, network, firewall } = Cluster::start(plan);
+    let region = shards.await_region();
+    let [from, to] = [0, 1].map(|shard| network.place(shard, region));
+    firewall.drop_large_packets(from, to, shards[0][region].status_port());
+    await_move(&mut shards, region, what);
+}
+
+fn a_reset_and_a_later_crash_leave_no_alarm(plan: Plan) {
+    let mut cluster = Cluster::start(plan);
+    let epoch = cluster.shards.epoch();
+    cluster.firewall.reset_connections(&cluster.connections_between_shards());
+    cluster.shards.await_service(epoch);
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_secs(5) {
+        cluster.await_service();
+    }
+    cluster.survive_stop((1, cluster.shards.await_region()));
+    assert_eq!(cluster.shards.reports(0).find_map(|it| it.failing_calls), None);
+    cluster.shards.audit();
+}
+
+fn await_move(shards: &mut Shards, region: usize, what: &str) {
+    let sentence = format!("{what} to {} of shard 1 have kept failing", shards[1][region].name());
     shards.wait_for("the status and a metric to name the calls", || {
         let output = shards.try_tool("status -f cluster.yml");
         let mut pages = shards.replicas().filter_map(|it| it.page("/metrics"));
-        let is_named = String::from_utf8_lossy(&output.stderr).contains("have kept failing");
+        let is_named = String::from_utf8_lossy(&output.stderr).contains(&sentence);
         (is_named && pages.any(|it| it.contains("mako_raft_cluster_calls_failing 1"))).then_some(())
     });
-    assert_ne!(shards.await_region(), region);
+    shards.wait_for("the leaders to move", || (shards.await_region() != region).then_some(()));
     shards.say("the cluster serves from another region");
     assert_eq!(shards.settle(), shards.money());
 }
@@ -106,6 +143,12 @@ impl Cluster {
         let firewall = Firewall::install(&network);
         let plan = shards::plan(plan).rate(10).unset(&["log_disk_bytes"]);
         Self { shards: Shards::start(&plan, 2), network, firewall }
+    }
+
+    fn connections_between_shards(&self) -> Vec<Connection> {
+        let of_other_shard = [3, 4, 5].map(|host| Network::address(host, 0).into());
+        let all = (0..3).flat_map(|host| self.network.host(host).connections());
+        all.filter(|it| of_other_shard.contains(&it.remote.ip())).collect()
     }
 
     fn name(&self, (shard, i): End) -> &str {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use mako_raft::replica::Replica;
 use mako_raft::shard::RunningEpoch;
+use mako_raft::types::cluster::{Exchange, Traffic};
 
 use super::accounts::Accounts;
 use super::database::{Transaction, TransactionId};
@@ -53,10 +54,24 @@ pub enum Body {
 pub struct Message {
     pub to: MachineId,
     pub caller: Caller,
+    pub called_shard: u16,
     pub epoch: u64,
     /// Tells a reply from those to earlier calls.
     pub number: u64,
     pub body: Body,
+}
+
+impl Message {
+    /// As its sender sees it. Some calls are large, and so are the replies to some others.
+    pub fn exchange(&self) -> Exchange {
+        let (shard, traffic, large_at) = match self.body {
+            Body::Locked { .. } | Body::Done | Body::Refused => {
+                (self.caller.shard, Traffic::Reply, 3)
+            }
+            _ => (self.called_shard, Traffic::Call, 0),
+        };
+        Exchange { shard, traffic, bytes: if self.number % 7 == large_at { 9_000 } else { 100 } }
+    }
 }
 
 /// A worker that waits for another shard. It holds the lock on `account`.
@@ -82,6 +97,9 @@ pub struct Teller {
     /// What the library has not been told yet.
     failed: Option<u64>,
     is_loaded: bool,
+    exchanges: Vec<(Exchange, Result<(), String>)>,
+    /// The last reply to each worker. Its next call in that epoch shows that it has arrived.
+    replies: BTreeMap<Caller, Message>,
     /// Between the start callback and the return of the stop callback.
     serves: Option<Arc<RunningEpoch>>,
     is_stopping: bool,
@@ -109,6 +127,9 @@ impl Teller {
     }
 
     pub fn report_requests(&mut self, replica: &mut Replica) {
+        for (exchange, result) in self.exchanges.drain(..) {
+            replica.cluster_exchange(exchange, result);
+        }
         if let Some(epoch) = self.failed.take() {
             replica.cluster_call_failed(epoch);
         }
@@ -172,6 +193,8 @@ impl Teller {
         let Some(epoch) = self.serves.clone() else { return };
         if let Some(waiting) = self.workers.get(&partition) {
             if cx.schedule.now - waiting.since_us >= CALL_TIMEOUT_US {
+                let late = Exchange { bytes: 0, ..waiting.request.exchange() };
+                self.exchanges.push((late, Err("it was late".to_owned())));
                 self.call_failed(partition, cx);
             }
             return;
@@ -191,6 +214,7 @@ impl Teller {
             let request = Message {
                 to: machine_at(epoch.leaders[shard].port),
                 caller: Caller { shard: here.shard as u16, machine: here.machine, partition },
+                called_shard: shard as u16,
                 epoch: epoch.number,
                 number: 0,
                 body: Body::Lock { account: other },
@@ -231,6 +255,7 @@ impl Teller {
         else {
             return;
         };
+        self.exchanges.push((request.exchange(), Ok(())));
         match (request.body, reply.body) {
             _ if !self.is_running => {}
             (Body::Lock { .. }, Body::Locked { .. }) if cx.random.chance(100) => {
@@ -289,6 +314,9 @@ impl Teller {
                 Body::Done
             }
         };
-        cx.calls.push(Message { to: caller.machine, body, ..message });
+        let reply = Message { to: caller.machine, body, ..message };
+        let arrived = self.replies.insert(caller, reply).filter(|it| it.epoch == epoch);
+        self.exchanges.extend(arrived.map(|it| (it.exchange(), Ok(()))));
+        cx.calls.push(reply);
     }
 }

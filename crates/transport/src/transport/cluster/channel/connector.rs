@@ -9,8 +9,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::monitor::Results as _;
 use super::registry::{Channels, Request};
-use super::stream::{Channel, Label, Registry as _};
+use super::stream::{Channel, Label};
 use crate::ids::Time;
 use crate::tls::Tls;
 use crate::transport::cluster::admission::check_channel;
@@ -19,7 +20,9 @@ use crate::transport::cluster::link::{End, Link};
 use crate::transport::cluster::targets::Key;
 use crate::transport::handshake::Context;
 use crate::transport::poller::Source;
-use crate::types::cluster::{ChannelRequest, ClusterMessage, Directory, Hello, ShardReport};
+use crate::types::cluster::{
+    ChannelRequest, ClusterMessage, Directory, Exchange, Hello, ShardReport, Traffic,
+};
 
 /// The connections to one leader that are not channels yet.
 pub const CONNECTIONS_MAX: usize = 24;
@@ -149,7 +152,8 @@ impl Route {
 
     fn fail(&mut self, cause: &str, began: Instant, channels: &Channels, now: Time) {
         let cause = format!("cannot connect to {}: {cause}", self.way.0);
-        channels.note_failure(self.key.0, began, &cause);
+        let exchange = Exchange { shard: self.key.0, traffic: Traffic::Opening, bytes: 0 };
+        channels.note_failure(exchange, began, &cause);
         self.error = Some((cause, now));
     }
 

@@ -8,10 +8,12 @@
 //! is refused. Every later frame is one message of the host.
 //!
 //! - `stream.rs`: [`Channel`], as the host uses it. Read this first
+//! - `monitor.rs`: whether its messages arrive
 //! - `registry.rs`: what the host's threads share with the event loop
 //! - `connector.rs`: the event loop's side, which opens and admits channels
 
 mod connector;
+mod monitor;
 mod registry;
 mod stream;
 

@@ -10,9 +10,11 @@ use std::{fmt, io};
 use parking_lot::{Condvar, Mutex};
 use rustix::event::{eventfd, EventfdFlags};
 
+use super::monitor::Results;
 use super::stream::{Channel, ChannelError, Label, Registry, Socket};
 use crate::sys::descriptors;
 use crate::tls::Tls;
+use crate::types::cluster::{Exchange, Traffic};
 
 /// No epoch has this number.
 const NONE: u64 = u64::MAX;
@@ -29,8 +31,8 @@ pub struct Request {
 
 /// What the replica must learn about the channels.
 pub enum Incident {
-    /// A channel to this shard has failed, with this cause.
-    Failure(u16, String),
+    /// It has succeeded, or has failed with this cause.
+    Exchange(Exchange, Result<(), String>),
     /// A channel of this epoch was authenticated by a CA that is no longer trusted.
     Untrusted(u64),
 }
@@ -42,6 +44,7 @@ pub struct Channels {
     /// These two save the event loop a lock in each turn.
     has_requests: AtomicBool,
     has_incidents: AtomicBool,
+    failures: AtomicU64,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -58,8 +61,8 @@ struct State {
     answers: BTreeMap<u64, Option<Result<Channel, ChannelError>>>,
     backlog: VecDeque<Channel>,
     incidents: Vec<Incident>,
-    /// By shard: when the last failure was reported.
-    failed_at: BTreeMap<u16, Instant>,
+    /// When the last failure was reported: by shard, by traffic, and by whether it had a length.
+    failed_at: BTreeMap<(u16, Traffic, bool), Instant>,
 }
 
 impl fmt::Debug for Channels {
@@ -70,8 +73,17 @@ impl fmt::Debug for Channels {
 
 impl Default for Channels {
     fn default() -> Self {
-        let (is_accepting, has_requests, has_incidents, state, changed) = Default::default();
-        Self { running: NONE.into(), is_accepting, has_requests, has_incidents, state, changed }
+        let (is_accepting, has_requests, has_incidents, failures, state, changed) =
+            Default::default();
+        Self {
+            running: NONE.into(),
+            is_accepting,
+            has_requests,
+            has_incidents,
+            failures,
+            state,
+            changed,
+        }
     }
 }
 
@@ -168,20 +180,33 @@ impl Channels {
     }
 }
 
+impl Results for Channels {
+    /// One fault breaks all channels that exist, and the host notices that one channel at a time. A
+    /// failure therefore counts only if its attempt `began` after the last one of its kind.
+    fn note_failure(&self, exchange: Exchange, began: Instant, cause: &str) {
+        let mut state = self.state.lock();
+        let kind = (exchange.shard, exchange.traffic, exchange.bytes > 0);
+        if state.failed_at.get(&kind).is_none_or(|&at| at <= began) {
+            state.failed_at.insert(kind, Instant::now());
+            state.incidents.push(Incident::Exchange(exchange, Err(cause.to_owned())));
+            self.failures.fetch_add(1, Ordering::Relaxed);
+            self.has_incidents.store(true, Ordering::Release);
+        }
+    }
+
+    fn note_success(&self, exchange: Exchange) {
+        self.state.lock().incidents.push(Incident::Exchange(exchange, Ok(())));
+        self.has_incidents.store(true, Ordering::Release);
+    }
+
+    fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Relaxed)
+    }
+}
+
 impl Registry for Channels {
     fn is_running(&self, epoch: u64) -> bool {
         Self::is_running(self, epoch)
-    }
-
-    /// One fault breaks all channels that exist, and the host notices that one channel at a time. A
-    /// failure therefore counts only if its attempt `began` after the last one.
-    fn note_failure(&self, shard: u16, began: Instant, cause: &str) {
-        let mut state = self.state.lock();
-        if state.failed_at.get(&shard).is_none_or(|&at| at <= began) {
-            state.failed_at.insert(shard, Instant::now());
-            state.incidents.push(Incident::Failure(shard, cause.to_owned()));
-            self.has_incidents.store(true, Ordering::Release);
-        }
     }
 
     fn register(&self, socket: &Arc<Socket>) -> io::Result<Arc<OwnedFd>> {

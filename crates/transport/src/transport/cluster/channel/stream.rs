@@ -14,9 +14,12 @@ use parking_lot::Mutex;
 use rustix::event::{poll, PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 
+use super::monitor::{loses_packets, Monitor, Results};
 use crate::sys::tcp;
 use crate::tls::{PeerCertificate, Session};
 use crate::transport::cluster::connection::{header, split_frame, HEADER_BYTES};
+use crate::transport::socket::allow_closed_window;
+use crate::types::cluster::Traffic;
 
 const READ_BYTES: usize = 16 << 10;
 /// A waiting thread checks at this interval whether its bytes arrive.
@@ -24,6 +27,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// A channel fails after this many retransmission timeouts in a row, which take about 0.8 s within a
 /// region. The other kernel acknowledges even for a slow host, so only the path can cause them.
 const TIMEOUTS_MAX: u8 = 2;
+const PACKETS_LOST: &str = "the network drops its packets";
 
 /// Why a channel was not opened, or a message was not sent or received.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +76,10 @@ pub struct Socket {
 }
 
 impl Socket {
+    fn is_open(&self) -> bool {
+        !self.is_closed.load(Ordering::Acquire)
+    }
+
     /// Returns whether it was open.
     pub fn close(&self) -> bool {
         let was_open = !self.is_closed.swap(true, Ordering::AcqRel);
@@ -82,13 +90,11 @@ impl Socket {
 }
 
 /// What a channel needs from its replica.
-pub trait Registry: Send + Sync {
+pub trait Registry: Results {
     /// Returns the signal for the end of the socket's epoch.
     fn register(&self, socket: &Arc<Socket>) -> io::Result<Arc<OwnedFd>>;
     /// Whether the host executes `epoch`.
     fn is_running(&self, epoch: u64) -> bool;
-    /// A channel to `shard` has failed, and the attempt to open it `began` at this time.
-    fn note_failure(&self, shard: u16, began: Instant, cause: &str);
 }
 
 struct Buffers {
@@ -100,6 +106,7 @@ struct Buffers {
     awaits_admission: bool,
     /// The last wait for a message has timed out.
     has_timed_out: bool,
+    monitor: Monitor,
 }
 
 /// How long a thread waits.
@@ -120,8 +127,6 @@ pub struct Channel {
     channels: Arc<dyn Registry>,
     /// Readable once the epoch has ended.
     end_signal: Arc<OwnedFd>,
-    /// `None` if it was accepted.
-    opened_at: Option<Instant>,
 }
 
 impl fmt::Debug for Channel {
@@ -133,8 +138,9 @@ impl fmt::Debug for Channel {
 impl Drop for Channel {
     fn drop(&mut self) {
         // A timeout alone may be a poll. It is a failure once the host gives the channel up for it.
-        if self.buffers.get_mut().has_timed_out {
-            self.fail(ChannelError::TimedOut);
+        let buffers = self.buffers.lock();
+        if buffers.has_timed_out {
+            self.give_up(&buffers.monitor);
         }
         // A forked child may have a copy of the socket.
         self.close();
@@ -152,10 +158,12 @@ impl Channel {
         label: Label,
         channels: &Arc<impl Registry + 'static>,
     ) -> io::Result<Self> {
+        allow_closed_window(&stream);
         let certificate = session.as_ref().and_then(|it| it.peer_certificate());
         let socket = Arc::new(Socket { stream, is_closed: false.into(), label, certificate });
         let (awaits_admission, received) =
             (received.is_none(), received.unwrap_or_default().into());
+        let traffic = if awaits_admission { Traffic::Call } else { Traffic::Reply };
         Ok(Self {
             end_signal: channels.register(&socket)?,
             socket,
@@ -165,9 +173,9 @@ impl Channel {
                 is_drained: false,
                 awaits_admission,
                 has_timed_out: false,
+                monitor: Monitor::new(channels.clone(), label.shard, traffic),
             }),
             channels: channels.clone(),
-            opened_at: awaits_admission.then(Instant::now),
         })
     }
 
@@ -203,8 +211,23 @@ impl Channel {
             return Err(ChannelError::Invalid(text));
         }
         let limit = Limit::Epoch(Instant::now().checked_add(timeout));
-        self.write(&mut [IoSlice::new(&header(message)), IoSlice::new(message)], limit)
-            .inspect_err(|_| self.close())
+        let buffers = &mut *self.buffers.lock();
+        // A host that only sends may never wait.
+        if buffers.monitor.has_unconfirmed() {
+            self.check_path(&buffers.monitor)?;
+        }
+        buffers.monitor.sending(message.len());
+        let written = self.write(
+            buffers,
+            &mut [IoSlice::new(&header(message)), IoSlice::new(message)],
+            limit,
+        );
+        match written {
+            Ok(()) => {}
+            Err(ChannelError::TimedOut) => self.give_up(&buffers.monitor),
+            Err(_) => self.close(),
+        }
+        written
     }
 
     /// Waits for a message while the epoch runs. Use it for a reply, and while locks are held.
@@ -226,8 +249,13 @@ impl Channel {
         self.read_message(Limit::UntilClosed)
     }
 
-    fn write(&self, mut slices: &mut [IoSlice<'_>], limit: Limit) -> Result<(), ChannelError> {
-        let (session, stream) = (&mut self.buffers.lock().session, &self.socket.stream);
+    fn write(
+        &self,
+        buffers: &mut Buffers,
+        mut slices: &mut [IoSlice<'_>],
+        limit: Limit,
+    ) -> Result<(), ChannelError> {
+        let (Buffers { session, monitor, .. }, stream) = (buffers, &self.socket.stream);
         while !slices.is_empty() || session.as_ref().is_some_and(|it| it.has_unsent()) {
             let written = match session {
                 Some(session) if slices.is_empty() => session.flush(stream).map(|()| 0),
@@ -238,9 +266,9 @@ impl Channel {
                 Ok(count) => IoSlice::advance_slices(&mut slices, count),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    self.wait(PollFlags::OUT, limit)?
+                    self.wait(PollFlags::OUT, limit, monitor)?
                 }
-                Err(error) => return Err(self.fail(error)),
+                Err(error) => return Err(self.fail_with(&error, monitor)),
             }
         }
         Ok(())
@@ -250,27 +278,32 @@ impl Channel {
     fn read_message(&self, limit: Limit) -> Result<Vec<u8>, ChannelError> {
         let buffers = &mut *self.buffers.lock();
         loop {
-            let frame = split_frame(&buffers.received, Self::MESSAGE_BYTES_MAX)
-                .map_err(|what| self.fail(format!("it has sent {what}")))?;
+            let frame =
+                split_frame(&buffers.received, Self::MESSAGE_BYTES_MAX).map_err(|what| {
+                    self.fail(format!("it has sent {what}"), |it| buffers.monitor.broken(it))
+                })?;
             let Some(message) = frame.map(|(body, _)| body.to_vec()) else {
                 self.read(buffers, limit)?;
                 continue;
             };
             buffers.received.advance(HEADER_BYTES + message.len());
             if !std::mem::take(&mut buffers.awaits_admission) {
+                buffers.monitor.received(&self.socket.stream);
                 return Ok(message);
             }
             if !message.is_empty() {
                 let cause = String::from_utf8_lossy(&message).replace(char::is_control, " ");
-                return Err(self.fail(format!("the channel was refused: {cause:.500}")));
+                let cause = format!("the channel was refused: {cause:.500}");
+                return Err(self.fail(cause, |it| buffers.monitor.refused(it)));
             }
+            buffers.monitor.admitted();
         }
     }
 
     fn read(&self, buffers: &mut Buffers, limit: Limit) -> Result<(), ChannelError> {
-        let Buffers { session, received, is_drained, .. } = buffers;
+        let Buffers { session, received, is_drained, monitor, .. } = buffers;
         if *is_drained {
-            self.wait(PollFlags::IN, limit)?;
+            self.wait(PollFlags::IN, limit, monitor)?;
         }
         received.reserve(READ_BYTES);
         let space = received.capacity() - received.len();
@@ -279,23 +312,34 @@ impl Channel {
             None => tcp::receive(&self.socket.stream, received, &mut []),
         };
         *is_drained = match read {
-            Ok(0) => return Err(ChannelError::Closed),
+            Ok(0) => {
+                // The caller may have given up on a reply that the network drops.
+                if self.socket.is_open() && !self.report_loss(monitor) {
+                    monitor.check_reply(&self.socket.stream);
+                }
+                return Err(ChannelError::Closed);
+            }
             Ok(count) => count < space,
             Err(error) if error.kind() == ErrorKind::Interrupted => false,
             Err(error) if error.kind() == ErrorKind::WouldBlock => true,
-            Err(error) => return Err(self.fail(error)),
+            Err(error) => return Err(self.fail_with(&error, monitor)),
         };
         Ok(())
     }
 
     /// Returns once the socket is ready.
-    fn wait(&self, event: PollFlags, limit: Limit) -> Result<(), ChannelError> {
+    fn wait(
+        &self,
+        event: PollFlags,
+        limit: Limit,
+        monitor: &mut Monitor,
+    ) -> Result<(), ChannelError> {
         let stream = &self.socket.stream;
         let mut watched =
             [PollFd::new(stream, event), PollFd::new(&self.end_signal, PollFlags::IN)];
         loop {
             let (count, timeout) = match limit {
-                Limit::UntilClosed => (1, None),
+                Limit::UntilClosed => (1, monitor.has_unconfirmed().then_some(CHECK_INTERVAL)),
                 Limit::Epoch(_) if !self.channels.is_running(self.epoch()) => {
                     return Err(ChannelError::EpochEnded);
                 }
@@ -309,11 +353,11 @@ impl Channel {
                 Ok(_) if !watched[0].revents().is_empty() => return Ok(()),
                 Ok(1..) => return Err(ChannelError::EpochEnded),
                 Ok(_) | Err(Errno::INTR) => {}
-                Err(error) => return Err(self.fail(error)),
+                Err(error) => return Err(self.fail_with(&error.into(), monitor)),
             }
-            if timeout.is_some() && tcp::state(stream).is_some_and(|it| it.timeouts >= TIMEOUTS_MAX)
-            {
-                return Err(self.fail("the network drops its packets"));
+            self.check_path(monitor)?;
+            if event == PollFlags::IN {
+                monitor.check_reply(stream);
             }
             if timeout == Some(Duration::ZERO) {
                 return Err(ChannelError::TimedOut);
@@ -321,13 +365,46 @@ impl Channel {
         }
     }
 
-    fn fail(&self, cause: impl fmt::Display) -> ChannelError {
+    fn check_path(&self, monitor: &Monitor) -> Result<(), ChannelError> {
+        if tcp::state(&self.socket.stream).is_some_and(|it| it.timeouts >= TIMEOUTS_MAX) {
+            return Err(self.fail(PACKETS_LOST, |it| monitor.broken(it)));
+        }
+        Ok(())
+    }
+
+    /// Closes the channel because the host's deadline has passed.
+    fn give_up(&self, monitor: &Monitor) {
+        if self.socket.is_open() && !self.report_loss(monitor) {
+            self.fail(ChannelError::TimedOut, |it| monitor.unanswered(it));
+        }
+        self.close();
+    }
+
+    /// Returns whether packets are being lost. A deadline may be too short for [`TIMEOUTS_MAX`], and
+    /// the host may have ended the epoch because of it.
+    fn report_loss(&self, monitor: &Monitor) -> bool {
+        let is_lost = loses_packets(&self.socket.stream);
+        if is_lost {
+            monitor.broken(PACKETS_LOST);
+        }
+        is_lost
+    }
+
+    fn fail_with(&self, error: &io::Error, monitor: &Monitor) -> ChannelError {
+        self.fail(error, |cause| match error.kind() {
+            // This is a reset that follows an orderly close.
+            ErrorKind::BrokenPipe => monitor.unanswered(cause),
+            _ => monitor.broken(cause),
+        })
+    }
+
+    fn fail(&self, cause: impl fmt::Display, report: impl FnOnce(&str)) -> ChannelError {
         if !self.socket.close() {
             return ChannelError::Closed;
         }
         let cause = cause.to_string();
-        if let Some(began) = self.opened_at.filter(|_| self.channels.is_running(self.epoch())) {
-            self.channels.note_failure(self.socket.label.shard, began, &cause);
+        if self.channels.is_running(self.epoch()) {
+            report(&cause);
         }
         ChannelError::Failed(cause)
     }
