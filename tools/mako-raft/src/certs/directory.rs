@@ -6,11 +6,51 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::cannot;
+use mako_raft::config::cluster::ClusterFile;
+
+use super::{cannot, Pair, CA};
 use crate::replicas::Replicas;
 
 const MARKER: &str = "SHARD";
 const NAME: &str = "name ";
+
+/// The directory of a shard within that of its cluster.
+pub fn of_shard(parent: &Path, number: usize) -> PathBuf {
+    parent.join(format!("shard{number}"))
+}
+
+/// The directory with the CA that a shard already has. A new CA would renew nothing, so it is an error
+/// if the settings name one that is in none of the usual places.
+pub fn find(replicas: &Replicas, default: &Path) -> Result<Option<PathBuf>, String> {
+    let (owner, settings) = (Owner::of(replicas), &replicas.configuration.settings);
+    let is_allowed = |directory: &Path| owner.owns(directory) != Some(false);
+    let configured = settings.tls.ca.as_deref().filter(|ca| ca.parent().is_some_and(is_allowed));
+    // The machine with the CA's key need not have the paths of the replicas.
+    let trusted = configured.and_then(read_certificates).filter(|it| !it.is_empty());
+    let has_ca = |directory: &Path| {
+        let Some(found) = read_certificates(&Pair::new(directory, CA).cert) else { return false };
+        trusted.as_ref().is_none_or(|trusted| found.iter().any(|it| trusted.contains(it)))
+    };
+    let in_cluster = settings.cluster.as_ref().and_then(|file| {
+        let (_, place) = ClusterFile::of(&replicas.configuration).ok()??;
+        Some(of_shard(&file.with_file_name("certs"), place.shard.into()))
+    });
+    let places = [in_cluster.as_deref(), Some(default), configured.and_then(Path::parent)];
+    let found = places.into_iter().flatten().filter(|it| is_allowed(it) && has_ca(it));
+    match (found.min_by_key(|it| !Pair::new(it, CA).key.exists()), configured) {
+        (None, Some(ca)) if trusted.is_some() => Err(format!(
+            "the shard uses the CA in {}, which is not in {}. Use --out with the directory of that \
+             CA to renew certificates, or with a new directory to create another CA",
+            ca.display(),
+            default.display()
+        )),
+        (found, _) => Ok(found.map(Path::to_owned)),
+    }
+}
+
+fn read_certificates(file: &Path) -> Option<Vec<pem::Pem>> {
+    pem::parse_many(fs::read(file).ok()?).ok()
+}
 
 /// The lines by which a shard is recognised, even after its file has been edited or copied.
 pub struct Owner(Vec<String>);

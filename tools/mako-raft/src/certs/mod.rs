@@ -77,15 +77,20 @@ pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
     }
     let (replicas, file) = (Replicas::of(&arguments.shard)?, &arguments.shard.files[0]);
     let default = Owner::of(&replicas).default_directory(Path::new(file));
-    let directory = arguments.out.as_ref().unwrap_or(&default);
+    let directory = &match &arguments.out {
+        Some(out) => out.clone(),
+        None => directory::find(&replicas, &default)?.unwrap_or_else(|| default.clone()),
+    };
     let mut text = issue(&replicas, directory, arguments.days)?;
     // During a rotation the settings must keep naming the files that the replicas watch.
     let configured = replicas.configuration.settings.tls.ca.as_deref();
-    let is_displaced = arguments.out.is_none() && !default.ends_with("certs");
+    let is_default = arguments.out.is_none() && *directory == default;
+    let is_displaced = is_default && !default.ends_with("certs");
     if configured.is_none_or(|ca| is_displaced && ca.parent() != Some(directory)) {
-        let place = match &arguments.out {
-            Some(out) => absolute(out)?,
-            None => default.file_name().unwrap_or_default().into(),
+        let place = if is_default {
+            default.file_name().unwrap_or_default().into()
+        } else {
+            absolute(directory)?
         };
         text += &settings_to_add(file, &place);
     }
@@ -100,10 +105,13 @@ pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
 fn for_cluster(cluster: &Cluster, arguments: &Certs) -> Result<String, Unfinished> {
     let beside_file = || Path::new(&cluster.file).with_file_name("certs");
     let parent = absolute(&arguments.out.clone().unwrap_or_else(beside_file))?;
+    if arguments.out.is_none() {
+        check_directories(cluster, &parent)?;
+    }
     let (bundle, mut authorities) = (parent.join(CLUSTER_CA), String::new());
     let (mut text, mut settings) = (String::new(), String::new());
     for (number, shard) in cluster.shards.iter().enumerate() {
-        let directory = parent.join(format!("shard{number}"));
+        let directory = directory::of_shard(&parent, number);
         text += &issue(shard, &directory, arguments.days)?;
         let ca = Pair::new(&directory, CA).cert;
         authorities += &fs::read_to_string(&ca).map_err(|error| cannot("read", &ca, &error))?;
@@ -128,6 +136,24 @@ fn for_cluster(cluster: &Cluster, arguments: &Certs) -> Result<String, Unfinishe
         "{text}{settings}\nGive each machine {CLUSTER_CA}, and for each shard its ca.pem and the two \
          files of the machine's process. Keep every ca.key off those machines.\n"
     ))
+}
+
+/// Refuses to create a second CA for a shard that uses one in another place.
+fn check_directories(cluster: &Cluster, parent: &Path) -> Result<(), String> {
+    for (number, shard) in cluster.shards.iter().enumerate() {
+        let usual = directory::of_shard(parent, number);
+        let is_elsewhere = |it: &PathBuf| it.canonicalize().ok() != usual.canonicalize().ok();
+        if let Some(found) = directory::find(shard, &usual)?.filter(is_elsewhere) {
+            return Err(format!(
+                "the certificates of shard {number} are in {}, and not in {}. Renew them with -f {}, \
+                 or use --out to create other CAs",
+                found.display(),
+                usual.display(),
+                shard.files().join(" -f ")
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Creates what is missing in `directory`, and returns a line for each certificate.
@@ -173,14 +199,14 @@ fn issue(replicas: &Replicas, directory: &Path, days: u32) -> Result<String, Unf
             return Err(cause.into());
         }
         fs::create_dir_all(directory).map_err(|error| cannot("create", directory, &error))?;
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = new_key()?;
         let certificate = authority(&key, days).self_signed(&key).map_err(failed)?;
         text += &ca.write(&certificate.pem(), &key)?;
     }
     if !missing.is_empty() {
         let issuer = load_authority(&ca)?;
         for (pair, parameters) in &missing {
-            let key = KeyPair::generate().map_err(failed)?;
+            let key = new_key()?;
             text +=
                 &pair.write(&parameters.signed_by(&key, &issuer).map_err(failed)?.pem(), &key)?;
         }
@@ -190,6 +216,10 @@ fn issue(replicas: &Replicas, directory: &Path, days: u32) -> Result<String, Unf
     if let Err(problems) = check_all(&wanted, &ca) {
         crate::print(&text);
         return Err(problems.into());
+    }
+    if missing.is_empty() {
+        let directory = directory.display();
+        let _ = writeln!(text, "Nothing was renewed in {directory}. To renew a certificate, remove it and its key first.");
     }
     Ok(text)
 }
@@ -230,6 +260,11 @@ fn settings_to_add(file: &str, place: &Path) -> String {
         path(&format!("{PROCESS_PLACEHOLDER}.pem")),
         path(&format!("{PROCESS_PLACEHOLDER}.key")),
     )
+}
+
+/// A cluster makes many handshakes in each epoch, and P-384 takes many times as long for each.
+fn new_key() -> Result<KeyPair, String> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)
 }
 
 fn parameters(name: &str, days: u32) -> CertificateParams {

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use super::openssl::{authority, run};
+use super::openssl::{authority, issue, run, P256};
 use super::{check, path, shard};
 use crate::replicas::{said, Shard};
 
@@ -147,12 +147,12 @@ fn two_shards_with_their_files_in_one_directory_never_share_a_ca() {
     assert!(said(&output).contains("has the certificates of another shard"), "{output:?}");
 }
 
-#[test]
-fn the_cluster_file_gives_each_shard_a_ca_and_settings_that_work() {
-    let shard = Shard::new();
-    let files = two_shards(&shard);
+/// Creates the certificates of two shards, and adds the printed settings. Returns the files of the
+/// shards and of the cluster.
+fn secure_cluster(shard: &Shard, options: &[&str]) -> ([String; 2], String) {
+    let files = two_shards(shard);
     let cluster = shard.place.path().join("cluster.yml").display().to_string();
-    let output = said(&shard.command(&["certs", "-f", &cluster]));
+    let output = said(&shard.command(&[&["certs", "-f", &cluster], options].concat()));
     let blocks: Vec<_> = output.split("\n\n").filter(|it| it.starts_with("raft:")).collect();
     assert_eq!(blocks.len(), 2, "{output}");
     for (file, block) in files.iter().zip(blocks) {
@@ -160,6 +160,13 @@ fn the_cluster_file_gives_each_shard_a_ca_and_settings_that_work() {
         let settings = format!("{block}\n  cluster: cluster.yml");
         fs::write(file, text.replace("raft: {cluster: cluster.yml}", &settings)).unwrap();
     }
+    (files, cluster)
+}
+
+#[test]
+fn the_cluster_file_gives_each_shard_a_ca_and_settings_that_work() {
+    let shard = Shard::new();
+    let (files, cluster) = secure_cluster(&shard, &[]);
     for file in files.iter().chain([&cluster]) {
         let checked = shard.command(&["config", "check", file]);
         assert!(checked.status.success(), "{checked:?}");
@@ -168,4 +175,57 @@ fn the_cluster_file_gives_each_shard_a_ca_and_settings_that_work() {
     run(&shard, "! openssl verify -CAfile shard0/ca.pem shard1/p1.pem");
     let again = shard.command(&["certs", "-f", &cluster]);
     assert!(again.status.success() && !said(&again).contains("created"), "{again:?}");
+}
+
+#[test]
+fn the_file_of_one_shard_renews_a_certificate_that_was_made_for_its_cluster() {
+    for (place, has_paths_of_replicas) in [("", true), ("", false), ("elsewhere", true)] {
+        let shard = Shard::new();
+        let ([_, file], cluster) =
+            secure_cluster(&shard, &["--out", path(&shard, place).to_str().unwrap()]);
+        if !has_paths_of_replicas {
+            run(&shard, "sed -i s,/certs/,/absent/, ../b.yml");
+        }
+        let renew = || shard.command(&["certs", "-f", &file]);
+        assert!(said(&renew()).contains("Nothing was renewed in"));
+        run(&shard, &format!("rm ./{place}/shard1/p1.*"));
+        let output = renew();
+        assert!(
+            output.status.success() && said(&output).matches("created").count() == 1,
+            "{output:?}"
+        );
+        run(&shard, &format!("cd ./{place}; openssl verify -CAfile cluster-ca.pem shard1/p1.pem"));
+        assert_eq!(shard.command(&["certs", "-f", &cluster]).status.success(), place.is_empty());
+        run(&shard, "test $(find .. -name ca.key | wc -l) = 2");
+    }
+}
+
+#[test]
+fn a_shard_whose_ca_is_not_found_gets_no_second_one() {
+    let shard = shard("");
+    authority(&shard, "company");
+    run(&shard, "sed -i s,/ca.pem,/company.pem, ../shard.yml");
+    shard.once(1, &["certs"], &["company.pem, which is not in", "--out"]);
+    assert!(!path(&shard, "ca.key").exists());
+}
+
+#[test]
+fn the_p384_keys_of_earlier_releases_work_and_are_replaced_by_p256_keys() {
+    let shard = shard("");
+    let has_curve = |name: &str, curve: &str| {
+        run(&shard, &format!("openssl x509 -in {name}.pem -noout -text | grep 'CURVE: {curve}'"));
+    };
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
+    fs::write(path(&shard, "ca.key"), key.serialize_pem()).unwrap();
+    let name = u64::from_le_bytes(*key.public_key_raw().last_chunk().unwrap());
+    run(&shard, &format!("openssl req -x509 -sha384 -key ca.key -subj '/CN=mako-raft CA {name:016x}' -out ca.pem \
+             -addext subjectKeyIdentifier=none -addext authorityKeyIdentifier=none"));
+    issue(&shard, ("p1", "ca"), &P256.replace("256", "384"), "subjectAltName=DNS:p1");
+    shard.once(0, &["certs"], &["kept", "created"]);
+    check(&shard, &[]).unwrap();
+    has_curve("p1", "P-384");
+    follow_the_manual(&shard, "Renew a certificate");
+    has_curve("p1", "P-256");
+    follow_the_manual(&shard, "Replace the CA");
+    has_curve("ca", "P-256");
 }

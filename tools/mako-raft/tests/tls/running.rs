@@ -26,7 +26,9 @@ fn replicas_and_s_client_work_with_the_certificates_of_openssl() {
     let page = shard.page("p1");
     let host = page.trim_start_matches("http://").split(':').next().unwrap();
     authority(&shard, "ca");
-    let keys = ["genrsa -traditional -out $key 2048", P256, "genpkey -algorithm ED25519 -out $key"];
+    let p384 = P256.replace("256", "384");
+    let keys =
+        ["genrsa -traditional -out $key 2048", &p384, "genpkey -algorithm ED25519 -out $key"];
     for (name, key) in PROCESSES.into_iter().zip(keys) {
         issue(&shard, (name, "ca"), key, &format!("subjectAltName=DNS:{name},IP:{host}"));
     }
