@@ -32,8 +32,12 @@ static CREDENTIALS: LazyLock<Credentials> = LazyLock::new(|| {
     let mut parameters = CertificateParams::default();
     parameters.distinguished_name.push(DnType::CommonName, "ca");
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let ca = CertifiedIssuer::self_signed(parameters, KeyPair::generate().unwrap()).unwrap();
-    let key = KeyPair::generate().unwrap();
+    let ca = CertifiedIssuer::self_signed(
+        parameters,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    )
+    .unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = CertificateParams::new([NAME.into()]).unwrap().signed_by(&key, &ca).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, pem: String| {

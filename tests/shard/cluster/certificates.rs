@@ -36,7 +36,13 @@ impl Authority {
         let mut parameters = CertificateParams::default();
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         parameters.distinguished_name.push(rcgen::DnType::CommonName, "ca");
-        Self(CertifiedIssuer::self_signed(parameters, KeyPair::generate().unwrap()).unwrap())
+        Self(
+            CertifiedIssuer::self_signed(
+                parameters,
+                KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+            )
+            .unwrap(),
+        )
     }
 
     /// An operator's certificate differs from a replica's only by its URI.
@@ -44,7 +50,7 @@ impl Authority {
         let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
         let uri = SanType::URI("urn:mako-raft:operator:ops".try_into().unwrap());
         parameters.subject_alt_names.extend((peer == Peer::Operator).then_some(uri));
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         (parameters.signed_by(&key, &self.0).unwrap(), key)
     }
 

@@ -14,6 +14,12 @@ use super::{diagnosis, TlsError};
 /// The time to search a chain grows exponentially with its length, and any stranger can send one.
 pub const INTERMEDIATES_MAX: usize = 4;
 
+#[cfg(test)]
+thread_local! {
+    /// The chains that this thread has verified.
+    pub static VERIFICATIONS: Cell<u64> = const { Cell::new(0) };
+}
+
 /// One certificate of the CA file.
 #[derive(Debug, Clone)]
 pub struct Authority {
@@ -115,6 +121,10 @@ impl Authorities {
         self.all.iter().any(|it| it.identity() == authority.identity())
     }
 
+    pub fn validities(&self) -> impl Iterator<Item = Validity> + '_ {
+        self.all.iter().map(Authority::validity)
+    }
+
     /// Checks a chain as it was when it was `presented`. Its CA must have been valid at some time
     /// between then and `now`, because the CA's certificate may have been renewed since.
     pub fn verify(
@@ -124,6 +134,8 @@ impl Authorities {
         usage: KeyUsage,
         (presented, now): (UnixTime, UnixTime),
     ) -> Result<Path<'_>, ChainError> {
+        #[cfg(test)]
+        VERIFICATIONS.set(VERIFICATIONS.get() + 1);
         if intermediates.len() > INTERMEDIATES_MAX {
             let cause = format!("has more than {INTERMEDIATES_MAX} intermediate certificates");
             return Err(ChainError::Unusable(cause));

@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 
+use rustls::pki_types::UnixTime;
 use rustls::{ClientConfig, ClientConnection, Error, StreamOwned};
 
 use super::certificate::{date, Certificate};
@@ -69,8 +70,9 @@ impl StatusClient {
         while connection.is_handshaking() {
             connection.complete_io(&mut socket).map_err(explained)?;
         }
-        let server =
-            connection.peer_certificates().and_then(|it| PeerCertificate::verified_now(it, 0));
+        let server = connection
+            .peer_certificates()
+            .and_then(|it| PeerCertificate::untrusted(it, UnixTime::now()));
         let server = server.ok_or_else(|| io::Error::other("it presented no certificate"))?;
         server.check_name(subject).map_err(io::Error::other)?;
         let mut stream = StreamOwned::new(connection, socket);

@@ -17,6 +17,7 @@ use super::certificate::{date, Certificate, Validity};
 use super::key::certified_key;
 use super::overlap::{self, OwnCertificates};
 use super::pem::PemFile;
+use super::trust::PeerAuthorities;
 use super::verifier::{provider, read_authorities, ChainVerifier};
 use super::{identity, TlsError};
 use crate::types::tls::{Subject, TlsFiles};
@@ -184,10 +185,8 @@ pub struct Credentials {
     /// Asks for one, and also accepts a client without.
     pub optional_server: Arc<ServerConfig>,
     pub client: Arc<ClientConfig>,
-    /// For the processes of this shard.
-    pub authorities: Arc<Authorities>,
-    /// Those and the CAs of other shards. A TLS handshake accepts all of them.
-    pub all_authorities: Arc<Authorities>,
+    /// A TLS handshake with a peer accepts all of them.
+    pub authorities: PeerAuthorities,
     pub files: Arc<CheckedFiles>,
     pub overlap: Option<Overlap>,
 }
@@ -209,8 +208,7 @@ impl Credentials {
             public_server: server_config(WebPkiClientVerifier::no_client_auth(), &own),
             optional_server: server_config(ChainVerifier::optional(authorities.clone()), &own),
             client: client_config(verifier, Some(own)),
-            authorities,
-            all_authorities,
+            authorities: PeerAuthorities { shard: authorities, cluster: all_authorities },
             files,
             overlap,
         }

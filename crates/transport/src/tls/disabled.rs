@@ -40,10 +40,6 @@ impl Tls {
         Self::load(files, subject)
     }
 
-    pub fn check_cluster_trust(&self, _: &PeerCertificate) -> Result<(), String> {
-        match self.0 {}
-    }
-
     pub fn accept_status(&self, _: bool) -> io::Result<Session> {
         match self.0 {}
     }
@@ -57,10 +53,6 @@ impl Tls {
     }
 
     pub fn connect(&self, _: &str) -> io::Result<Session> {
-        match self.0 {}
-    }
-
-    pub fn check_trust(&self, _: &PeerCertificate) -> Result<(), String> {
         match self.0 {}
     }
 
@@ -81,6 +73,14 @@ impl Tls {
 pub struct PeerCertificate(Infallible);
 
 impl PeerCertificate {
+    pub fn check_trust(&self) -> Result<(), String> {
+        match self.0 {}
+    }
+
+    pub fn check_cluster_trust(&self) -> Result<(), String> {
+        match self.0 {}
+    }
+
     pub fn is_same(&self, _: &Self) -> bool {
         match self.0 {}
     }

@@ -1,7 +1,7 @@
 //! Which process a certificate is valid for. `docs/security.md` states the same rule for users.
 
 use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
 
 use super::certificate::Certificate;
@@ -11,58 +11,17 @@ use crate::types::tls::{Subject, OPERATOR_URI_PREFIX};
 /// Mako calls its first process this, and many certificates contain the name for other reasons.
 const LOCALHOST: &str = "localhost";
 
-/// The chain that a peer has presented, and that was verified at `verified_at`.
-#[derive(Debug)]
-pub struct PeerCertificate {
-    pub(super) leaf: CertificateDer<'static>,
-    pub(super) intermediates: Vec<CertificateDer<'static>>,
-    pub(super) verified_at: UnixTime,
-    /// The version of the CAs that verified it, as [`super::Tls::reloads`] counts.
-    pub(super) reloads: u64,
+/// The first of these operators that it names, unless it also names a process.
+pub fn operator<'a>(certificate: &Certificate, operators: &'a [String]) -> Option<&'a str> {
+    let uris = &certificate.uris;
+    let is_named =
+        |name: &&str| uris.iter().any(|it| it.strip_prefix(OPERATOR_URI_PREFIX) == Some(name));
+    let names_process = uris.iter().any(|it| it.starts_with(Subject::URI_PREFIX));
+    operators.iter().map(String::as_str).find(is_named).filter(|_| !names_process)
 }
 
-impl PeerCertificate {
-    /// `None` if the chain is empty.
-    pub(super) fn verified_now(chain: &[CertificateDer<'static>], reloads: u64) -> Option<Self> {
-        let (leaf, intermediates) = chain.split_first()?;
-        let (leaf, intermediates) = (leaf.clone(), intermediates.to_vec());
-        Some(Self { leaf, intermediates, verified_at: UnixTime::now(), reloads })
-    }
-
-    /// Whether both have the same chain.
-    pub fn is_same(&self, other: &Self) -> bool {
-        (&self.leaf, &self.intermediates) == (&other.leaf, &other.intermediates)
-    }
-
-    /// Says why the certificate is not valid for `subject`, if it is not.
-    pub fn check_name(&self, subject: &Subject) -> Result<(), String> {
-        check_name(&self.leaf, subject)
-    }
-
-    /// Its names, or else its subject, for a log message.
-    pub fn describe(&self) -> String {
-        let parsed = Certificate::parse(&self.leaf).unwrap_or_default();
-        parsed
-            .describe_names()
-            .unwrap_or_else(|| format!("{:.80}", parsed.subject).escape_debug().to_string())
-    }
-
-    /// The first of these operators that it names. One that also names a process is valid for none.
-    pub fn operator<'a>(&self, operators: &'a [String]) -> Option<&'a str> {
-        let uris = Certificate::parse(&self.leaf).ok()?.uris;
-        let is_named =
-            |name: &&str| uris.iter().any(|it| it.strip_prefix(OPERATOR_URI_PREFIX) == Some(name));
-        let names_process = uris.iter().any(|it| it.starts_with(Subject::URI_PREFIX));
-        operators.iter().map(String::as_str).find(is_named).filter(|_| !names_process)
-    }
-
-    /// For the replication port, on which not every peer has a name to check.
-    pub(super) fn refuse_operator(&self) -> Result<(), String> {
-        refuse_operator(&Certificate::parse(&self.leaf)?)
-    }
-}
-
-fn refuse_operator(certificate: &Certificate) -> Result<(), String> {
+/// For the replication port, on which not every peer has a name to check.
+pub fn refuse_operator(certificate: &Certificate) -> Result<(), String> {
     if certificate.uris.iter().any(|it| it.starts_with(OPERATOR_URI_PREFIX)) {
         return Err("the certificate is an operator's, and is not valid for a replica".to_owned());
     }
@@ -70,8 +29,15 @@ fn refuse_operator(certificate: &Certificate) -> Result<(), String> {
 }
 
 pub fn check_name(der: &CertificateDer<'_>, subject: &Subject) -> Result<(), String> {
-    let certificate = Certificate::parse(der)?;
-    refuse_operator(&certificate)?;
+    check_parsed_name(der, &Certificate::parse(der)?, subject)
+}
+
+pub fn check_parsed_name(
+    der: &CertificateDer<'_>,
+    certificate: &Certificate,
+    subject: &Subject,
+) -> Result<(), String> {
+    refuse_operator(certificate)?;
     let Subject { process, hosts, others } = subject;
     let hosts: Vec<_> = hosts.iter().map(|host| HostAddress::parse(host)).collect();
     let wanted = || {
@@ -96,10 +62,10 @@ pub fn check_name(der: &CertificateDer<'_>, subject: &Subject) -> Result<(), Str
         Ok(())
     } else if has_uris || names_another {
         Err(format!("the certificate is for a process other than {process}: it names {names}"))
-    } else if hosts.iter().any(|host| has_host(der, &certificate, host)) {
+    } else if hosts.iter().any(|host| has_host(der, certificate, host)) {
         Ok(())
     } else {
-        let note = hosts.iter().find_map(|host| wildcard_note(&certificate, host)).unwrap_or("");
+        let note = hosts.iter().find_map(|host| wildcard_note(certificate, host)).unwrap_or("");
         Err(format!(
             "the certificate names neither process {process} nor its host: it has {names}, and \
              needs {}{note}",

@@ -8,6 +8,8 @@
 //! | `overlap.rs` | which certificate to present while the CA changes |
 //! | `identity.rs` | which process a certificate is valid for |
 //! | `authorities.rs`, `verifier.rs` | checking a chain, and a handshake |
+//! | `trust.rs` | whether a peer may join this shard, or only talk to it |
+//! | `cache.rs` | how long the result of such a check is reused |
 //! | `diagnosis.rs`, `explain.rs` | the reasons for a failure in plain words |
 //! | `session.rs` | one connection |
 //! | `handshake.rs`, `record/` | its two phases: the handshake by rustls, and then encryption in place |
@@ -24,6 +26,8 @@
 
 #[cfg(feature = "tls")]
 mod authorities;
+#[cfg(feature = "tls")]
+mod cache;
 #[cfg(feature = "tls")]
 mod certificate;
 #[cfg(feature = "tls")]
@@ -53,6 +57,8 @@ mod session;
 #[cfg(feature = "tls")]
 mod store;
 #[cfg(feature = "tls")]
+mod trust;
+#[cfg(feature = "tls")]
 mod verifier;
 
 #[cfg(all(test, feature = "tls"))]
@@ -65,8 +71,8 @@ use std::path::{Path, PathBuf};
 pub use disabled::{PeerCertificate, Session, StatusClient, Tls};
 #[cfg(feature = "tls")]
 pub use {
-    client::StatusClient, credentials::check_certificate, identity::PeerCertificate,
-    session::Session, store::Tls,
+    client::StatusClient, credentials::check_certificate, session::Session, store::Tls,
+    trust::PeerCertificate,
 };
 
 /// Whether this build has TLS.

@@ -2,13 +2,15 @@
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::AsFd;
+use std::sync::Arc;
 
 use bytes::BytesMut;
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, Error};
 
 use super::handshake::Handshake;
 use super::record::{KeySchedule, Reader, Unsent, Writer};
+use super::trust::Trust;
 use super::{explain, PeerCertificate};
 
 struct Traffic {
@@ -29,16 +31,17 @@ enum Phase {
 pub struct Session {
     phase: Phase,
     unsent: Unsent,
-    /// `None` until the handshake has succeeded.
-    peer_chain: Option<Vec<CertificateDer<'static>>>,
-    /// The version of the credentials, or an earlier one.
-    reloads: u64,
+    is_handshaking: bool,
+    peer: Option<PeerCertificate>,
+    /// `None` on the status port.
+    trust: Option<Arc<Trust>>,
 }
 
 impl Session {
-    pub(super) fn new(handshake: Handshake, reloads: u64) -> io::Result<Self> {
+    pub(super) fn new(handshake: Handshake, trust: Option<Arc<Trust>>) -> io::Result<Self> {
         let phase = Phase::Handshake(Box::new(handshake));
-        let mut session = Self { phase, unsent: Unsent::default(), peer_chain: None, reloads };
+        let mut session =
+            Self { phase, unsent: Unsent::default(), is_handshaking: true, peer: None, trust };
         // This queues a client's first message.
         session.process()?;
         Ok(session)
@@ -46,7 +49,7 @@ impl Session {
 
     /// The peer has not been authenticated yet.
     pub fn is_handshaking(&self) -> bool {
-        self.peer_chain.is_none()
+        self.is_handshaking
     }
 
     /// Receives part of the handshake for [`Self::process`]. Returns 0 at the end of the stream.
@@ -79,13 +82,17 @@ impl Session {
         }
         let chain = handshake.peer_chain().to_vec();
         let (schedule, reader, writer) = handshake.finish()?;
-        self.peer_chain = Some(chain);
+        self.peer = match &self.trust {
+            Some(trust) => trust.judge(&chain, UnixTime::now()),
+            None => PeerCertificate::untrusted(&chain, UnixTime::now()),
+        };
+        self.is_handshaking = false;
         Ok(Phase::Traffic(Box::new(Traffic { schedule, reader, writer: Some(writer) })))
     }
 
     /// `None` before the end of the handshake, and for a client that was not asked for one.
     pub fn peer_certificate(&self) -> Option<PeerCertificate> {
-        PeerCertificate::verified_now(self.peer_chain.as_ref()?, self.reloads)
+        self.peer.clone()
     }
 
     /// Fills the spare capacity of `buffer` and then `rest`, and returns the number of bytes. As

@@ -9,13 +9,12 @@ use std::{fmt, io};
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::UnixTime;
 use rustls::ServerConfig;
-use webpki::KeyUsage;
 
-use super::authorities::Authorities;
 use super::certificate::date;
 use super::credentials::{CheckedFiles, Contents, Credentials, Overlap};
 use super::handshake::Handshake;
-use super::{identity, PeerCertificate, Session, TlsError};
+use super::trust::Trust;
+use super::{identity, Session, TlsError};
 use crate::types::tls::{CertificateStatus, Subject, TlsFiles};
 
 /// A warning about an expiry, or about files that are not in use, is repeated at this interval.
@@ -29,6 +28,7 @@ pub struct Tls {
     /// `raft.tls.ca_overlap_ms`.
     ca_overlap: Duration,
     current: RwLock<Arc<Credentials>>,
+    trust: Arc<Trust>,
     reloads: AtomicU64,
     /// Reported once it has been seen twice: three files cannot be replaced at the same instant.
     reload_error: Mutex<Option<TlsError>>,
@@ -79,6 +79,7 @@ impl Tls {
             cluster_ca,
             subject,
             ca_overlap,
+            trust: Arc::new(Trust::new(credentials.authorities.clone())),
             current: RwLock::new(Arc::new(credentials)),
             reloads: AtomicU64::new(0),
             reload_error: Mutex::new(None),
@@ -92,28 +93,32 @@ impl Tls {
 
     /// The server's side of a new connection.
     pub fn accept(&self, requires_certificate: bool) -> io::Result<Session> {
-        self.accept_with(|it| if requires_certificate { &it.server } else { &it.public_server })
+        let current = self.current();
+        let config = if requires_certificate { &current.server } else { &current.public_server };
+        Session::new(Handshake::server(config.clone())?, Some(self.trust.clone()))
     }
 
     /// The same on the status port.
     pub fn accept_status(&self, requires_certificate: bool) -> io::Result<Session> {
-        self.accept_with(
-            |it| if requires_certificate { &it.status_server } else { &it.public_server },
-        )
+        self.accept_status_with(|it| {
+            if requires_certificate {
+                &it.status_server
+            } else {
+                &it.public_server
+            }
+        })
     }
 
     /// The same for a status port that serves any client, and takes commands from operators.
     pub fn accept_optional_certificate(&self) -> io::Result<Session> {
-        self.accept_with(|it| &it.optional_server)
+        self.accept_status_with(|it| &it.optional_server)
     }
 
-    fn accept_with(
+    fn accept_status_with(
         &self,
         select: impl Fn(&Credentials) -> &Arc<ServerConfig>,
     ) -> io::Result<Session> {
-        let (reloads, current) = (self.reloads(), self.current());
-        let config = select(&current);
-        Session::new(Handshake::server(config.clone())?, reloads)
+        Session::new(Handshake::server(select(&self.current()).clone())?, None)
     }
 
     /// The client's side of a new connection. Check the server's name after the handshake.
@@ -121,26 +126,12 @@ impl Tls {
         let name = identity::server_name(host);
         // An address in place of a name only means that no SNI is sent.
         let name = name.unwrap_or_else(|| std::net::Ipv4Addr::UNSPECIFIED.into());
-        let reloads = self.reloads();
-        Session::new(Handshake::client(self.current().client.clone(), name)?, reloads)
+        let handshake = Handshake::client(self.current().client.clone(), name)?;
+        Session::new(handshake, Some(self.trust.clone()))
     }
 
-    /// Whether the present CAs would have accepted the peer. Expiry since then does not count.
-    pub fn check_trust(&self, peer: &PeerCertificate) -> Result<(), String> {
-        peer.refuse_operator()?;
-        if peer.reloads == self.reloads() && self.cluster_ca.is_none() {
-            return Ok(());
-        }
-        verify(&self.current().authorities, peer)
-    }
-
-    /// The same for a process of another shard. The certificate of a status client does not pass.
-    pub fn check_cluster_trust(&self, peer: &PeerCertificate) -> Result<(), String> {
-        peer.refuse_operator()?;
-        verify(&self.current().all_authorities, peer)
-    }
-
-    /// How often the credentials have been replaced.
+    /// How often the credentials have been replaced. When it rises, the certificates of all peers
+    /// have been judged again.
     pub fn reloads(&self) -> u64 {
         self.reloads.load(Ordering::Acquire)
     }
@@ -238,14 +229,8 @@ impl Tls {
 
     fn install(&self, files: Arc<CheckedFiles>, overlap: Option<Overlap>) {
         let credentials = Credentials::new(files, overlap, !self.ca_overlap.is_zero());
+        self.trust.replace(credentials.authorities.clone(), UnixTime::now());
         *self.current.write() = Arc::new(credentials);
         self.reloads.fetch_add(1, Ordering::Release);
     }
-}
-
-fn verify(authorities: &Authorities, peer: &PeerCertificate) -> Result<(), String> {
-    let times = (peer.verified_at, UnixTime::now());
-    let verified =
-        authorities.verify(&peer.leaf, &peer.intermediates, KeyUsage::server_auth(), times);
-    verified.map(drop).map_err(|error| format!("its certificate {error}"))
 }

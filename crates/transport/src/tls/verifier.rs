@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{self, ring, CryptoProvider};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -12,6 +13,7 @@ use rustls::{
 use webpki::KeyUsage;
 
 use super::authorities::{Authorities, ChainError};
+use super::cache::ChainCache;
 use super::pem::PemFile;
 use super::TlsError;
 
@@ -42,16 +44,28 @@ pub struct ChainVerifier {
     /// and a large bundle would not fit.
     hint: Option<DistinguishedName>,
     is_mandatory: bool,
+    /// The chains that have passed in each role. Every handshake still proves that the peer has the key.
+    servers: Mutex<ChainCache<()>>,
+    clients: Mutex<ChainCache<()>>,
 }
 
 impl ChainVerifier {
     pub fn new(authorities: Arc<Authorities>, hint: Option<DistinguishedName>) -> Arc<Self> {
-        Arc::new(Self { authorities, provider: provider(), hint, is_mandatory: true })
+        Self::create(authorities, hint, true)
     }
 
     /// Also accepts a client without a certificate.
     pub fn optional(authorities: Arc<Authorities>) -> Arc<Self> {
-        Arc::new(Self { authorities, provider: provider(), hint: None, is_mandatory: false })
+        Self::create(authorities, None, false)
+    }
+
+    fn create(
+        authorities: Arc<Authorities>,
+        hint: Option<DistinguishedName>,
+        is_mandatory: bool,
+    ) -> Arc<Self> {
+        let (servers, clients) = Default::default();
+        Arc::new(Self { authorities, provider: provider(), hint, is_mandatory, servers, clients })
     }
 
     /// The variant of the error decides which alert the other side gets.
@@ -59,11 +73,13 @@ impl ChainVerifier {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        usage: KeyUsage,
+        (usage, cache): (KeyUsage, &Mutex<ChainCache<()>>),
         time: UnixTime,
     ) -> Result<(), CertificateError> {
-        let verified = self.authorities.verify(leaf, intermediates, usage, (time, time));
-        verified.map(drop).map_err(|error| match error {
+        let verify = || self.authorities.verify(leaf, intermediates, usage, (time, time)).map(drop);
+        let verified =
+            cache.lock().get_or_check((leaf, intermediates), &self.authorities, time, verify);
+        verified.map_err(|error| match error {
             ChainError::UnknownIssuer => CertificateError::UnknownIssuer,
             ChainError::Expired(not_after) => CertificateError::ExpiredContext { time, not_after },
             ChainError::NotValidYet(not_before) => {
@@ -87,7 +103,7 @@ impl ServerCertVerifier for ChainVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify(leaf, intermediates, KeyUsage::server_auth(), now)?;
+        self.verify(leaf, intermediates, (KeyUsage::server_auth(), &self.servers), now)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -130,7 +146,7 @@ impl ClientCertVerifier for ChainVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.verify(leaf, intermediates, KeyUsage::client_auth(), now)?;
+        self.verify(leaf, intermediates, (KeyUsage::client_auth(), &self.clients), now)?;
         Ok(ClientCertVerified::assertion())
     }
 

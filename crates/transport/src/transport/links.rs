@@ -20,7 +20,7 @@ use super::settings::{TransportCounters, TransportLimits};
 use super::shutdown::close_links;
 use crate::ids::{Level, Levels, ProcessId, Time};
 use crate::memory::Slabs;
-use crate::tls::{Session, Tls};
+use crate::tls::{PeerCertificate, Session, Tls};
 use crate::types::wire::Frame;
 
 const _: () = assert!(SLOTS <= poller::BULK_SLOTS_MAX);
@@ -265,7 +265,7 @@ impl Links {
             return Vec::new();
         }
         visit(&mut self.entries, &mut self.counters, |link, _| {
-            let trust = link.certificates().iter().try_for_each(|it| tls.check_trust(it));
+            let trust = link.certificates().iter().try_for_each(PeerCertificate::check_trust);
             trust.map_err(|_| "the CA of this link is no longer in raft.tls.ca".to_owned())
         })
     }

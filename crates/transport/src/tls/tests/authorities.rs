@@ -4,8 +4,6 @@ use webpki::KeyUsage;
 
 use super::*;
 use crate::tls::authorities::ChainError;
-use crate::tls::pem::PemFile;
-use crate::tls::verifier::read_authorities;
 
 /// Another certificate for the key of `ca`, which must be named "ca".
 fn reissued(ca: &Authority, years: (i32, i32)) -> String {
@@ -48,13 +46,10 @@ fn only_a_renewal_with_the_same_key_postpones_the_warning() {
 
 #[test]
 fn a_ca_that_expires_while_loaded_stops_new_connections_but_not_existing_ones() {
-    let ca = Authority::new("ca");
-    let (tls, directory) = load(&reissued(&ca, (2020, 2100)), &ca.issue(&["p1"]), "p1");
-    let [peer, _] = handshake(&tls, &tls).unwrap();
-    let file = PemFile::read("ca", &files(directory.path()).ca).unwrap();
-    let authorities = read_authorities(&file).unwrap();
+    let ca = Authority::with_key("ca", key(), (2020, 2100));
+    let (authorities, leaf) = (ca.authorities(), ca.issue(&["p1"]).der());
     let verify = |presented, now| {
-        authorities.verify(&peer.leaf, &[], KeyUsage::server_auth(), (time(presented), time(now)))
+        authorities.verify(&leaf, &[], KeyUsage::server_auth(), (time(presented), time(now)))
     };
     assert!(matches!(verify(YEAR_2100 + 1, YEAR_2100 + 1), Err(ChainError::CaExpired(YEAR_2100))));
     assert!(verify(YEAR_2100, YEAR_2100 + 1).is_ok());

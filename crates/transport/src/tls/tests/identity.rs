@@ -74,10 +74,8 @@ fn a_host_matches_however_it_is_written() {
 /// These certificates allow every usage and have a replica's DNS name, so only the URIs decide.
 #[test]
 fn no_certificate_is_valid_for_both_an_operator_and_a_replica() {
-    use rustls::pki_types::{pem::PemObject as _, CertificateDer};
-
     let authority = super::Authority::new("ca");
-    let (tls, _files) = super::load(&authority.pem(), &authority.issue(&["p2"]), "p2");
+    let trust = authority.trust();
     let (operator, process) = ("urn:mako-raft:operator:p1", "urn:mako-raft:process:p1");
     for (uris, is_operator, is_replica) in [
         (&[][..], false, true),
@@ -87,12 +85,11 @@ fn no_certificate_is_valid_for_both_an_operator_and_a_replica() {
     ] {
         let names = uris.iter().map(|&it| rcgen::SanType::URI(it.try_into().unwrap()));
         let issued = authority.issue_with(&["p1"], |it| it.subject_alt_names.extend(names));
-        let chain = [CertificateDer::from_pem_slice(issued.cert.as_bytes()).unwrap()];
-        let peer = super::PeerCertificate::verified_now(&chain, 0).unwrap();
+        let peer = trust.judge(&[issued.der()], UnixTime::now()).unwrap();
         assert_eq!(peer.operator(&["p1".to_owned()]).is_some(), is_operator, "{uris:?}");
         let checks = [
-            tls.check_trust(&peer),
-            tls.check_cluster_trust(&peer),
+            peer.check_trust(),
+            peer.check_cluster_trust(),
             peer.check_name(&super::subject("p1")),
         ];
         assert_eq!(checks.map(|it| it.is_ok()), [is_replica; 3], "{uris:?}");

@@ -26,9 +26,9 @@ impl Replica {
         as_client
     }
 
-    /// As a peer has it for an established link.
-    fn certificate(&self) -> PeerCertificate {
-        let [certificate, _] = handshake(&self.tls, &self.tls).unwrap();
+    /// As this replica has it for an established link.
+    fn certificate_of(&self, peer: &Self) -> PeerCertificate {
+        let [certificate, _] = handshake(&self.tls, &peer.tls).unwrap();
         certificate
     }
 }
@@ -45,7 +45,7 @@ fn a_replica_connects_to_peers_with_either_ca_until_the_overlap_ends() {
     first.tls.refresh_at(time(now + DAY_S / 2));
     assert_eq!([&second, &restarted, &behind].map(|it| first.connects_to(it)), [true; 3]);
     assert!(!first.connects_to(&Replica::start(&foreign)));
-    assert_eq!(first.tls.check_trust(&behind.certificate()), Ok(()));
+    assert_eq!(first.certificate_of(&behind).check_trust(), Ok(()));
     assert!(first.tls.status().warnings[0].contains("the previous CA is still trusted until"));
 
     // Broken files do not extend it either.
@@ -53,7 +53,7 @@ fn a_replica_connects_to_peers_with_either_ca_until_the_overlap_ends() {
     let [link, _] = handshake(&first.tls, &behind.tls).unwrap();
     first.tls.refresh_at(time(now + DAY_S + 1));
     assert_eq!([&second, &restarted, &behind].map(|it| first.connects_to(it)), [true, true, false]);
-    assert!(first.tls.check_trust(&link).is_err() && first.tls.status().warnings.is_empty());
+    assert!(link.check_trust().is_err() && first.tls.status().warnings.is_empty());
 }
 
 #[test]
@@ -69,11 +69,12 @@ fn a_ca_can_still_be_revoked_at_once() {
     ];
     for (number, steps) in procedures.into_iter().enumerate() {
         let [replica, revoked] = [&old; 2].map(Replica::start);
+        let link = replica.certificate_of(&revoked);
         for (trusted, issuer) in steps {
-            assert_eq!(replica.tls.check_trust(&revoked.certificate()), Ok(()), "{number}");
+            assert_eq!(link.check_trust(), Ok(()), "{number}");
             replica.receive(trusted, issuer);
         }
-        assert!(replica.tls.check_trust(&revoked.certificate()).is_err(), "{number}");
+        assert!(link.check_trust().is_err(), "{number}");
         revoked.receive(&(both.clone() + &third.pem()), &old);
         assert!(!replica.connects_to(&revoked), "{number}");
     }
@@ -86,5 +87,5 @@ fn there_is_no_overlap_by_default() {
     let [link, _] = handshake(&tls, &Replica::start(&old).tls).unwrap();
     write(directory.path(), &new.pem(), &new.issue(&["p1"]));
     tls.refresh();
-    assert!(tls.check_trust(&link).is_err());
+    assert!(link.check_trust().is_err());
 }

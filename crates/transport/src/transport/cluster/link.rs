@@ -159,16 +159,16 @@ impl Link {
                 Some(Ok(_)) => {}
             }
         }
-        self.check_certificate(context)?;
+        self.check_certificate()?;
         self.frames = Some(Frames::default());
         Ok(true)
     }
 
-    pub fn check_certificate(&mut self, context: &Context) -> Result<(), End> {
+    pub fn check_certificate(&mut self) -> Result<(), End> {
         let certificate =
             self.connection.channel_mut().session().and_then(Session::peer_certificate);
-        let Some((certificate, tls)) = certificate.zip(context.encryption) else { return Ok(()) };
-        tls.tls().check_cluster_trust(&certificate).map_err(End::Refused)?;
+        let Some(certificate) = certificate else { return Ok(()) };
+        certificate.check_cluster_trust().map_err(End::Refused)?;
         let Some((_, ShardMember { name, host, .. })) = self.target.clone() else { return Ok(()) };
         let subject = Subject { process: name, hosts: vec![host], others: Vec::new() };
         certificate.check_name(&subject).map_err(End::Refused)

@@ -282,8 +282,8 @@ impl ClusterLinks {
     fn check_links(&mut self, context: &Context) {
         let (reloads, now) = (context.encryption.map_or(0, |it| it.tls().reloads()), context.now);
         let has_new_files = std::mem::replace(&mut self.tls_reloads, reloads) != reloads;
-        if let Some(encryption) = context.encryption.filter(|_| has_new_files) {
-            self.connector.check_trust(encryption.tls());
+        if has_new_files {
+            self.connector.check_trust(context);
         }
         let was_held_up =
             now.millis_since(std::mem::replace(&mut self.ticked_at, now)) >= HELD_UP_MS;
@@ -295,7 +295,7 @@ impl ClusterLinks {
             if link.has_timed_out(context) {
                 self.ended.push((slot, End::Lost("it does not answer".to_owned())));
             } else if has_new_files {
-                self.ended.extend(link.check_certificate(context).err().map(|end| (slot, end)));
+                self.ended.extend(link.check_certificate().err().map(|end| (slot, end)));
                 // The other side may not trust the new certificate, which this link would hide.
                 link.has_old_certificate = true;
             }

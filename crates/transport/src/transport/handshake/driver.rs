@@ -242,14 +242,13 @@ impl Environment for Facts<'_> {
     }
 
     fn check_certificate(&self, process: ProcessId) -> Result<(), String> {
-        let Context { encryption, peers, name, .. } = *self.context;
+        let Context { peers, name, .. } = *self.context;
         let certificate = self.channel.session().and_then(Session::peer_certificate);
-        let (certificate, encryption) =
-            certificate.zip(encryption).ok_or("it presented no certificate")?;
+        let certificate = certificate.ok_or("it presented no certificate")?;
         if process == OTHER_SHARD {
-            return encryption.tls().check_cluster_trust(&certificate);
+            return certificate.check_cluster_trust();
         }
-        encryption.tls().check_trust(&certificate)?;
+        certificate.check_trust()?;
         // An unknown process has no name to check. It gets no link, but it may inquire.
         peers.subject(process, name).map_or(Ok(()), |subject| certificate.check_name(&subject))
     }

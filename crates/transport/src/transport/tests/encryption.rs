@@ -129,6 +129,18 @@ fn frames_keep_their_order_and_the_bulk_of_them_is_not_read_by_the_event_loop() 
 }
 
 #[test]
+fn the_event_loop_verifies_no_chain_in_a_handshake_or_after_a_reload() {
+    let (shard, [ca, next]) = (Shard::new(2), ["ca", "next"].map(Authority::new));
+    let keys = ["p0", "p1"].map(|name| Keys::required(&ca, name));
+    let before = pki::verifications();
+    let (mut zero, mut one) = (keys[0].start(shard.config(0)), keys[1].start(shard.config(1)));
+    connect_bulk(&mut zero, &mut one);
+    beside(&mut [&mut zero, &mut one], || keys[0].replace(&next.pem(), &next.issue(&["p0"])));
+    until("the link ends", &mut [&mut zero, &mut one], |nodes| nodes[0].downs(1) > 0);
+    assert_eq!(pki::verifications(), before);
+}
+
+#[test]
 fn encrypted_connections_are_retired_without_ending_the_link() {
     let (shard, ca) = (Shard::new(2), Authority::new("ca"));
     let keys = ["p0", "p1"].map(|name| Keys::required(&ca, name));

@@ -1,7 +1,10 @@
 //! Opens the channels that the host asks for, and admits those of other shards.
 //!
 //! A channel goes to the address from which that leader's reports come, so it follows the member
-//! table and DNS. Connections are opened while the epoch changes, to keep them out of the failover.
+//! table and DNS. Connections are opened while the epoch changes, so that their handshakes overlap it.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -13,7 +16,6 @@ use super::monitor::Results as _;
 use super::registry::{Channels, Request};
 use super::stream::{Channel, Label};
 use crate::ids::Time;
-use crate::tls::Tls;
 use crate::transport::cluster::admission::check_channel;
 use crate::transport::cluster::connection::{frame, header};
 use crate::transport::cluster::link::{End, Link};
@@ -37,8 +39,18 @@ struct Route {
     prepared_after: Option<u64>,
     connections: Vec<Connection>,
     requests: VecDeque<Request>,
-    /// Until a connection works again, requests fail at once, so that no worker waits for each.
-    error: Option<(String, Time)>,
+    /// Present until a handshake succeeds, or none has failed for some time.
+    outage: Option<Outage>,
+}
+
+struct Outage {
+    since: Instant,
+    /// The last failure.
+    cause: String,
+    at: Time,
+    /// An attempt that began after the first failure has failed too. Requests then fail at once, so
+    /// that no worker waits for each.
+    is_confirmed: bool,
 }
 
 struct Connection {
@@ -66,8 +78,15 @@ impl Connector {
         self.channels.keep_only(epoch);
     }
 
-    pub fn check_trust(&self, tls: &Tls) {
-        self.channels.check_trust(tls);
+    /// The CAs have changed.
+    pub fn check_trust(&mut self, context: &Context) {
+        self.channels.check_trust();
+        for route in self.routes.values_mut().flat_map(BTreeMap::values_mut) {
+            let is_untrusted = |it: &mut Connection| it.link.check_certificate().is_err();
+            for mut connection in route.connections.extract_if(.., is_untrusted) {
+                connection.link.deregister(context);
+            }
+        }
     }
 
     /// A socket has had an event, or a tick has passed.
@@ -135,36 +154,45 @@ impl Connector {
 
 impl Route {
     fn new(key: &Key, way: (SocketAddr, bool)) -> Self {
-        let (prepared_after, connections, requests, error) = Default::default();
-        Self { key: key.clone(), way, prepared_after, connections, requests, error }
+        let (prepared_after, connections, requests, outage) = Default::default();
+        Self { key: key.clone(), way, prepared_after, connections, requests, outage }
     }
 
     fn connect(&mut self, wanted: usize, channels: &Channels, context: &Context) {
-        while self.connections.len() < wanted.min(CONNECTIONS_MAX) {
+        for _ in self.connections.len()..wanted.min(CONNECTIONS_MAX) {
             let (began, expires_at) =
                 (Instant::now(), context.now.plus_millis(context.policy.timeout_ms));
             match Link::dial(&self.key, self.way, Source::Channels, context) {
                 Ok(link) => self.connections.push(Connection { link, began, expires_at }),
-                Err(error) => return self.fail(&error.to_string(), began, channels, context.now),
+                Err(error) => self.fail(&error.to_string(), began, channels, context.now),
             }
         }
     }
 
+    /// Fails the one request, if any, that has no connection left to wait for.
     fn fail(&mut self, cause: &str, began: Instant, channels: &Channels, now: Time) {
         let cause = format!("cannot connect to {}: {cause}", self.way.0);
         let exchange = Exchange { shard: self.key.0, traffic: Traffic::Opening, bytes: 0 };
         channels.note_failure(exchange, began, &cause);
-        self.error = Some((cause, now));
+        if let Some(request) = self.requests.remove(self.connections.len()) {
+            channels.answer(&request, Err(cause.clone()));
+        }
+        let (since, is_confirmed) = match &self.outage {
+            Some(outage) => (outage.since, outage.is_confirmed || outage.since <= began),
+            None => (Instant::now(), false),
+        };
+        self.outage = Some(Outage { since, cause, at: now, is_confirmed });
     }
 
     fn continue_handshakes(&mut self, channels: &Channels, context: &Context) {
+        let (mut failures, mut has_succeeded) = (Vec::new(), false);
         for mut connection in std::mem::take(&mut self.connections) {
             let Connection { link, began, expires_at } = &mut connection;
             let progress =
                 if link.is_established() { Ok(false) } else { link.continue_handshake(context) };
             if matches!(progress, Ok(true)) {
                 *expires_at = context.now.plus_millis(context.policy.timeout_ms / 2);
-                self.error = None;
+                has_succeeded = true;
             }
             let failure = match progress {
                 Ok(_) if context.now < *expires_at => {
@@ -176,10 +204,14 @@ impl Route {
                 Err(End::NeedsPlaintext | End::Replaced) => Some("it has no TLS".to_owned()),
             };
             link.deregister(context);
-            if let Some(cause) = failure {
-                self.fail(&cause, *began, channels, context.now);
-            }
+            failures.extend(failure.map(|cause| (cause, *began)));
         }
+        for (cause, began) in failures {
+            self.fail(&cause, began, channels, context.now);
+        }
+        let is_stale =
+            |it: &Outage| context.now.millis_since(it.at) >= 2 * context.policy.timeout_ms;
+        self.outage.take_if(|it| has_succeeded || is_stale(it));
     }
 
     fn serve(&mut self, own: &Hello, channels: &Arc<Channels>, context: &Context) {
@@ -191,12 +223,12 @@ impl Route {
             let opened = open(link, own, request.label, channels);
             channels.answer(&request, opened.map_err(|error| error.to_string()));
         }
-        let wanted = match &self.error {
-            Some((_, at)) => usize::from(context.now.millis_since(*at) >= RETRY_MS),
+        let wanted = match self.outage.as_ref().filter(|it| it.is_confirmed) {
+            Some(outage) => usize::from(context.now.millis_since(outage.at) >= RETRY_MS),
             None => usize::MAX,
         };
         self.connect(wanted.min(self.requests.len()), channels, context);
-        if let Some((cause, _)) = &self.error {
+        if let Some(Outage { cause, is_confirmed: true, .. }) = &self.outage {
             for request in self.requests.drain(..) {
                 channels.answer(&request, Err(cause.clone()));
             }

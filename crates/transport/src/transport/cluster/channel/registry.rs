@@ -13,7 +13,6 @@ use rustix::event::{eventfd, EventfdFlags};
 use super::monitor::Results;
 use super::stream::{Channel, ChannelError, Label, Registry, Socket};
 use crate::sys::descriptors;
-use crate::tls::Tls;
 use crate::types::cluster::{Exchange, Traffic};
 
 /// No epoch has this number.
@@ -259,19 +258,15 @@ impl Channels {
     }
 
     /// Closing a channel would drop transactions, so the replica ends its epoch instead.
-    pub(super) fn check_trust(&self, tls: &Tls) {
-        let sockets: Vec<_> = self.state.lock().sockets.iter().filter_map(Weak::upgrade).collect();
-        let mut checked = Vec::new();
-        for socket in sockets.iter().filter(|it| self.is_running(it.label.epoch)) {
-            let Some(certificate) = &socket.certificate else { continue };
-            if checked.iter().any(|&it| certificate.is_same(it)) {
-                continue;
-            }
-            checked.push(certificate);
-            if tls.check_cluster_trust(certificate).is_err() {
-                self.state.lock().incidents.push(Incident::Untrusted(socket.label.epoch));
-                self.has_incidents.store(true, Ordering::Release);
-            }
+    pub(super) fn check_trust(&self) {
+        let mut state = self.state.lock();
+        let is_untrusted = |socket: &Arc<Socket>| {
+            self.is_running(socket.label.epoch)
+                && socket.certificate.as_ref().is_some_and(|it| it.check_cluster_trust().is_err())
+        };
+        if let Some(socket) = state.sockets.iter().filter_map(Weak::upgrade).find(is_untrusted) {
+            state.incidents.push(Incident::Untrusted(socket.label.epoch));
+            self.has_incidents.store(true, Ordering::Release);
         }
     }
 }
