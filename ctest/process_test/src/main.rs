@@ -49,6 +49,7 @@ Usage: process-test list
        process-test bank disk|memory MINUTES SEED
        process-test cluster disk|memory SHARDS MINUTES SEED
        process-test cluster-figures
+       process-test tls-transfers
        process-test broken-links forward|backward|both
        process-test history PROGRAM MAKO_SHARD_CONFIG FAULTS SEED [--tls] [FAULT...]
        process-test slow-scan
@@ -57,7 +58,7 @@ Usage: process-test list
        process-test rebuild MEGABYTES
        process-test transfer MEGABYTES
        process-test kv PROGRAM
-       process-test --rtt MS recovery|faults|busy|bank|cluster|upgrade ...";
+       process-test --rtt MS recovery|faults|busy|bank|cluster|tls-transfers|upgrade ...";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -105,6 +106,7 @@ fn run(arguments: &[&str]) -> Option<()> {
             soak::shards::run(plan.storage(storage(place)?), count, minutes, seed);
         }
         ["cluster-figures"] => soak::cluster_figures::run(plan),
+        ["tls-transfers"] => soak::tls_transfers::run(plan),
         ["broken-links", way] => cases::shards::links::break_every_link(plan, way)?,
         ["history", program, config, faults, seed, ref only @ ..] => {
             let (faults, seed) = (faults.parse().ok()?, seed.parse().ok()?);

@@ -4,6 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::ops::{Deref, DerefMut, Range};
 use std::process::Output;
+use std::time::SystemTime;
 
 use mako_raft::shard::report::ClusterReport;
 
@@ -19,6 +20,11 @@ pub struct Shards {
 /// A bank that can undo, with a moderate load.
 pub fn plan(plan: Plan) -> Plan {
     bank::plan(plan).partitions(3).rate(30).knobs("undo=1 markers=0 log_bytes=1024")
+}
+
+/// The clock of the hosts.
+pub fn now_us() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_micros().try_into().unwrap()
 }
 
 impl Shards {
@@ -135,6 +141,17 @@ impl Shards {
         };
         let times = || self.iter().map(first_served).collect::<Option<Vec<_>>>();
         self.wait_for("every shard to serve", times).into_iter().max().unwrap()
+    }
+
+    /// The longest time without an acknowledgement in any shard, after the leaders have moved between
+    /// these regions. An old leader acknowledges its last transfers when the next epoch opens.
+    pub fn longest_gap_us(&self, from: usize, to: usize) -> u64 {
+        let gap = |it: &Shard| {
+            let handover =
+                it[to].get("first_served_us").saturating_sub(it[from].get("last_served_us"));
+            handover.max(it[from].get("served_gap_us")).max(it[to].get("served_gap_us"))
+        };
+        self.iter().map(gap).max().unwrap()
     }
 
     /// Waits until all leaders serve from one region, and returns it.

@@ -182,6 +182,8 @@ class Bank : public mako_raft::FailoverHost {
       gap_ms_ = gaps_.take_longest_ms();
     } else if (name == "measure_latency") {
       latency_us_ = workers_.service().take_median_us();
+    } else if (name == "forget_gaps") {
+      workers_.service().forget_gaps();
     } else if (name == "list_sessions") {
       lists_sessions_ = true;
     } else {

@@ -35,6 +35,11 @@ class Service {
     period_.last_us = now;
   }
 
+  void forget_gaps() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    period_.longest_gap_us = 0;
+  }
+
   Period period() const {
     const std::lock_guard<std::mutex> lock(mutex_);
     return period_;

@@ -1,11 +1,11 @@
 //! The figures of a cluster in docs/performance.md. The regions are 50 ms apart.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use crate::bank;
 use crate::network::Network;
-use crate::shard::{Plan, Replica, Shard, Storage};
-use crate::shards::{self, Shards};
+use crate::shard::{Plan, Replica, Storage};
+use crate::shards::{self, now_us, Shards};
 
 const RUNS: usize = 5;
 /// Each latency and each CPU time is measured for this long.
@@ -28,10 +28,6 @@ pub fn run(plan: Plan) {
 fn print(what: &str, mut values: Vec<f64>) {
     values.sort_by(f64::total_cmp);
     println!("{what:58} {:8.1} {:8.1}", values[values.len() / 2], values[values.len() - 1]);
-}
-
-fn now_us() -> u64 {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_micros().try_into().unwrap()
 }
 
 fn milliseconds(microseconds: u64) -> f64 {
@@ -60,12 +56,7 @@ fn measure_changes(plan: &Plan) {
         let to = (from + 1) % 3;
         shards.tool(&format!("transfer -f cluster.yml --to {}", shards[0][to].name()), 0);
         shards.await_service(epoch);
-        // The old leader acknowledges its last transfers when the next epoch opens.
-        let gap = |it: &Shard| {
-            let handover = it[to].get("first_served_us") - it[from].get("last_served_us");
-            handover.max(it[from].get("served_gap_us")).max(it[to].get("served_gap_us"))
-        };
-        milliseconds(shards.iter().map(gap).max().unwrap())
+        milliseconds(shards.longest_gap_us(from, to))
     };
     print("transfer of all leaders: longest gap (ms)", (0..RUNS).map(measure).collect());
     assert_eq!(losses(), before, "a planned change has dropped transfers");

@@ -9,4 +9,5 @@ pub mod kv;
 pub mod recovery;
 pub mod shards;
 pub mod table;
+pub mod tls_transfers;
 pub mod upgrade;

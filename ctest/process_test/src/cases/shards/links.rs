@@ -1,10 +1,10 @@
 //! Two shards on six hosts, between two of which a link is broken.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use crate::network::{Connection, Firewall, Network};
 use crate::shard::Plan;
-use crate::shards::{self, Shards};
+use crate::shards::{self, now_us, Shards};
 
 cases! {
     a_broken_link_between_the_leaders_moves_one_of_them,
@@ -131,10 +131,6 @@ pub fn break_every_link(plan: Plan, way: &str) -> Option<()> {
     }
     cluster.shards.audit();
     Some(())
-}
-
-fn now_us() -> u64 {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_micros().try_into().unwrap()
 }
 
 impl Cluster {
