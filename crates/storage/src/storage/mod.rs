@@ -3,6 +3,7 @@
 //! This room never touches sockets or callbacks. Open [`memory`] first: it is what raft-rs reads.
 
 pub mod disk;
+pub mod lease;
 pub mod memory;
 mod overflow;
 pub mod snapshot;

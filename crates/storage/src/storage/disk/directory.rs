@@ -9,7 +9,7 @@ pub(super) mod layout;
 pub(super) mod meta;
 pub(super) mod ownership;
 pub(super) mod presence;
-mod pinned;
+pub(super) mod pinned;
 pub(super) mod read_only;
 
 use std::io::{self, IoSlice};
@@ -18,6 +18,8 @@ use std::sync::Arc;
 
 use super::error::DiskError;
 use super::files::{FileSystem, LogFile, OpenDirectory, OpenMode};
+use crate::storage::lease::Lease;
+use pinned::PinnedDirectory;
 
 /// An open directory, and its path for messages.
 #[derive(Clone)]
@@ -32,10 +34,11 @@ impl Directory {
         Ok(Self { path: path.to_path_buf(), handle: handle.into() })
     }
 
-    /// A read-only view of the files that it has now.
-    pub fn pinned(&self) -> Result<Self, DiskError> {
-        let handle = pinned::PinnedDirectory::new(&*self.handle).map_err(|e| DiskError::io("open the files in", &self.path, e))?;
-        Ok(Self { path: self.path.clone(), handle: Arc::new(handle) })
+    /// A read-only view of the files that it has now, and the means to release them.
+    pub(super) fn pinned(&self, lease: Option<&Lease>) -> Result<(Self, Arc<PinnedDirectory>), DiskError> {
+        let files = PinnedDirectory::new(&*self.handle, lease).map_err(|e| DiskError::io("open the files in", &self.path, e))?;
+        let files = Arc::new(files);
+        Ok((Self { path: self.path.clone(), handle: files.clone() }, files))
     }
 
     /// For messages.
@@ -94,5 +97,15 @@ impl Directory {
     /// How many more bytes its files may take; `None` where the file system does not tell.
     pub fn free_bytes(&self) -> Option<u64> {
         self.handle.free_bytes().ok()
+    }
+
+    /// Takes space back from backups if less than `bytes` is free. Returns the free space afterwards.
+    pub fn free_up(&self, bytes: u64) -> Option<u64> {
+        let free = self.free_bytes()?;
+        if free >= bytes {
+            return Some(free);
+        }
+        self.handle.reclaim();
+        self.free_bytes()
     }
 }

@@ -166,6 +166,10 @@ impl DiskError {
         }
     }
 
+    pub(super) fn is_not_found(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
+    }
+
     /// The system had no file handle to give: what could not be read is as it was.
     pub fn is_passing(error: &io::Error) -> bool {
         let source = match error.get_ref().and_then(|inner| inner.downcast_ref::<Self>()) {

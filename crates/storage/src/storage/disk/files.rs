@@ -20,6 +20,7 @@ use rustix::thread::{capabilities, CapabilitySet};
 
 use super::directory::{holder, ownership};
 use super::room;
+use crate::storage::lease;
 use crate::sys::descriptors;
 
 /// Where directories of log files are. Paths are whole paths; methods may be called from any thread.
@@ -61,6 +62,8 @@ pub trait OpenDirectory: Send + Sync {
     fn check_rights(&self) -> io::Result<()>;
     /// How many more bytes files in it may take; an error where the file system does not tell.
     fn free_bytes(&self) -> io::Result<u64>;
+    /// Takes back the space that backups hold on its file system.
+    fn reclaim(&self) {}
 }
 
 /// One open file. Shared between the writer and readers.
@@ -81,6 +84,10 @@ pub trait LogFile: Send + Sync {
     fn length(&self) -> io::Result<u64>;
     /// Which file this is.
     fn identity(&self) -> io::Result<FileIdentity>;
+    /// Whether it is known to have no name.
+    fn is_unlinked(&self) -> bool {
+        false
+    }
     /// Protects the file from reuse and from [`Self::shrink_if_unused`] on other handles, in any process, until this one is closed.
     fn pin(&self) {}
     /// Whether the file has one name, and no handle pins it. Call it on a handle that does not.
@@ -206,7 +213,7 @@ impl OpenDirectory for RealDirectory {
         let open = || rustix::fs::openat(&self.directory, name, OFlags::RDWR | OFlags::CLOEXEC, Mode::empty());
         let file = descriptors::open(|| match mode {
             OpenMode::Existing => Ok(rustix::io::retry_on_intr(open)?),
-            OpenMode::CreateIfMissing => ownership::create_or_open(&self.directory, name),
+            OpenMode::CreateIfMissing => reclaiming(&self.directory, || ownership::create_or_open(&self.directory, name)),
         })?;
         Ok(real_file(file))
     }
@@ -216,7 +223,7 @@ impl OpenDirectory for RealDirectory {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        Ok(rustix::fs::renameat(&self.directory, from, &self.directory, to)?)
+        reclaiming(&self.directory, || Ok(rustix::fs::renameat(&self.directory, from, &self.directory, to)?))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -242,6 +249,28 @@ impl OpenDirectory for RealDirectory {
         let is_privileged = capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::SYS_RESOURCE));
         let free = room::free_bytes(blocks, system.f_frsize, is_privileged);
         free.ok_or_else(|| io::ErrorKind::Unsupported.into())
+    }
+
+    fn reclaim(&self) {
+        reclaim_beside(&self.directory);
+    }
+}
+
+fn reclaim_beside(file: &File) {
+    if let Ok(metadata) = file.metadata() {
+        lease::reclaim(metadata.dev());
+    }
+}
+
+/// If `operation` finds the disk full, repeats it with the space that backups have held. A check of the free space cannot
+/// foresee a quota or another program.
+fn reclaiming<T>(file: &File, operation: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    match operation() {
+        Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOSPC | Errno::DQUOT)) => {
+            reclaim_beside(file);
+            operation()
+        }
+        result => result,
     }
 }
 
@@ -271,11 +300,23 @@ impl LockGuard for RealLock {}
 
 struct RealFile {
     file: File,
+    is_optional: bool,
+}
+
+impl RealFile {
+    fn grow<T>(&self, operation: impl Fn() -> io::Result<T>) -> io::Result<T> {
+        if self.is_optional { operation() } else { reclaiming(&self.file, operation) }
+    }
 }
 
 /// An open file of the log.
 pub(in crate::storage) fn real_file(file: OwnedFd) -> Arc<dyn LogFile> {
-    Arc::new(RealFile { file: file.into() })
+    Arc::new(RealFile { file: file.into(), is_optional: false })
+}
+
+/// A file that a backup writes. It takes no space back from backups, since it would wait for its own lease.
+pub(in crate::storage) fn optional_file(file: OwnedFd) -> Arc<dyn LogFile> {
+    Arc::new(RealFile { file: file.into(), is_optional: true })
 }
 
 impl LogFile for RealFile {
@@ -297,7 +338,7 @@ impl LogFile for RealFile {
         RealFiles.check_length(offset + bytes)?;
         let mut at = offset;
         for group in pieces.chunks(PIECES_MAX) {
-            at += write_group(&self.file, group, at)?;
+            at += self.grow(|| write_group(&self.file, group, at))?;
         }
         Ok(())
     }
@@ -323,12 +364,12 @@ impl LogFile for RealFile {
             in_place::ask_for(&self.file);
         }
         let reserve = || rustix::fs::fallocate(&self.file, FallocateFlags::empty(), length, bytes - length);
-        match rustix::io::retry_on_intr(reserve) {
+        self.grow(|| match rustix::io::retry_on_intr(reserve) {
             Ok(()) => Ok(()),
             // A file system without fallocate: the space is then found missing by a write, not before.
             Err(Errno::OPNOTSUPP) => self.file.set_len(bytes),
             Err(error) => Err(error.into()),
-        }
+        })
     }
 
     fn is_overwritten_in_place(&self) -> bool {
@@ -341,6 +382,10 @@ impl LogFile for RealFile {
 
     fn identity(&self) -> io::Result<FileIdentity> {
         self.file.metadata().map(|metadata| identity_of(&metadata))
+    }
+
+    fn is_unlinked(&self) -> bool {
+        self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
     fn pin(&self) {

@@ -30,7 +30,7 @@ use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{LogFile, OpenMode};
 use super::integrity::{Mark, MarkFile, Scrubber};
-use super::room::{Room, RoomLeft};
+use super::room::{Room, RoomLeft, SEGMENTS_FEW};
 use super::segment::{self, Segment};
 use super::spares::Spares;
 use super::Prepare;
@@ -44,6 +44,8 @@ const FILL_BYTES: usize = 1 << 20;
 const REQUESTS_MAX: usize = 4;
 /// Only syncs of less than this gain from blocks that were written before.
 pub(super) const SMALL_SYNC_BYTES: u64 = 128 << 10;
+/// A spare that is deleted this many times in a row stops the log.
+const SPARE_ATTEMPTS_MAX: usize = 100;
 /// Other programs can fill the disk too, so free space is also checked while no segment is completed.
 const FREE_SPACE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -303,9 +305,20 @@ impl Workshop {
         Ok(from + bytes)
     }
 
+    /// Turns the spare file into the segment `number`. If somebody has deleted it, it is created again.
+    fn finish(&self, number: u32, mut file: Arc<dyn LogFile>) -> Result<Segment, DiskError> {
+        for _ in 1..SPARE_ATTEMPTS_MAX {
+            match self.install(number, file) {
+                Err(error) if error.is_not_found() => file = self.spare_to_fill().0?,
+                result => return result,
+            }
+        }
+        self.install(number, file)
+    }
+
     /// Gives the spare file its header and its name, durably and in this order: a file with a segment's
     /// name always has a good header.
-    fn finish(&self, number: u32, file: Arc<dyn LogFile>) -> Result<Segment, DiskError> {
+    fn install(&self, number: u32, file: Arc<dyn LogFile>) -> Result<Segment, DiskError> {
         let spare = self.directory.path_of(SPARE_NAME);
         let salt = u64::from(self.incarnation) << 32 | u64::from(number);
         let block = segment::header_block(number, salt);
@@ -419,7 +432,7 @@ impl Worker {
         let Workshop { directory, spares, segment_bytes, .. } = &self.workshop;
         self.room_looked_at = Instant::now();
         spares.keep_reserve();
-        let Some(free_bytes) = directory.free_bytes().map(|free| free.saturating_add(spares.bytes())) else { return };
+        let Some(free_bytes) = directory.free_up(SEGMENTS_FEW * segment_bytes).map(|free| free.saturating_add(spares.bytes())) else { return };
         self.room_left.set_free_bytes(free_bytes);
         let seconds_left = self.room_left.seconds();
         self.room.is_cut = self.room_left.is_cut();

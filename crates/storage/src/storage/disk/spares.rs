@@ -120,11 +120,8 @@ impl Spares {
     }
 
     fn delete(&self, number: u32) {
-        match self.remove(&segment::spare_name(number)) {
-            // An operator may delete spares at any time.
-            Err(DiskError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => log::warn!("a spare segment remains until the next start: {error}"),
-            Ok(()) => {}
+        if let Err(error) = self.remove(&segment::spare_name(number)) {
+            log::warn!("a spare segment remains until the next start: {error}");
         }
     }
 
@@ -132,7 +129,11 @@ impl Spares {
     fn remove(&self, name: &str) -> Result<(), DiskError> {
         // A process that is out of descriptors can still remove the file in one step.
         let file = self.directory.file(name, OpenMode::Existing).ok();
-        self.directory.remove(name)?;
+        match self.directory.remove(name) {
+            // An operator may have deleted it already.
+            Err(error) if error.is_not_found() => {}
+            removed => removed?,
+        }
         if let Some(file) = file {
             file.shrink_if_unused();
         }

@@ -10,6 +10,7 @@ use rustix::fs::{Mode, OFlags};
 
 use super::beginning;
 use super::directory::meta::{Meta, FORMAT_WITH_WATERMARK};
+use super::directory::pinned::PinnedDirectory;
 use super::directory::read_only::{refused, ReadableDirectory};
 use super::directory::Directory;
 use super::error::DiskError;
@@ -21,8 +22,9 @@ use super::integrity::Mark;
 use super::progress::{Progress, Teller};
 use super::reader::Shared;
 use super::recovery::{self, Found};
-use super::segment::Segment;
+use super::segment::{self, Segment};
 use crate::ids::{GroupId, MemberId, ProcessId};
+use crate::storage::lease::Lease;
 use crate::storage::snapshot::{self, GapFile, OpenSnapshot, ReadError, SnapshotSurvey};
 use crate::sys::descriptors;
 use crate::types::lineage::Lineage;
@@ -56,6 +58,7 @@ pub struct Survey {
     pub is_at_watermark_level: bool,
     is_compacted: bool,
     entries: Shared,
+    pinned: Option<Arc<PinnedDirectory>>,
 }
 
 /// One file of the log.
@@ -106,8 +109,33 @@ impl Survey {
     /// # Errors
     /// There is no log, or it cannot be read.
     pub fn pinned(group_directory: &Path) -> Result<Survey, DiskError> {
+        Self::pin(group_directory, None)
+    }
+
+    /// The same, but the files are closed if `lease` is revoked.
+    ///
+    /// # Errors
+    /// As [`Self::pinned`].
+    pub fn leased(group_directory: &Path, lease: &Lease) -> Result<Survey, DiskError> {
+        Self::pin(group_directory, Some(lease))
+    }
+
+    fn pin(group_directory: &Path, lease: Option<&Lease>) -> Result<Survey, DiskError> {
         let directory = Directory::open(&ReadOnly, group_directory)?;
-        Self::once(Mark::read(&directory)?, directory.pinned()?)
+        let mark = Mark::read(&directory)?;
+        let (view, files) = directory.pinned(lease)?;
+        Ok(Survey { pinned: Some(files), ..Self::once(mark, view)? })
+    }
+
+    /// Closes every pinned file but the segments with the entries after `index`. A snapshot or a gap
+    /// file that has been opened stays readable.
+    pub fn release_through(&mut self, index: u64) {
+        let next = self.entries.index.read().span(index.saturating_add(1).max(self.first_index));
+        let first = next.map_or(u32::MAX, |span| span.at.segment);
+        self.entries.close_before(first);
+        if let Some(files) = &self.pinned {
+            files.retain(|name| segment::parse_name(name) >= Some(first));
+        }
     }
 
     /// The stored snapshot, if there is one.
@@ -155,6 +183,7 @@ impl Survey {
             is_closed: found.closed,
             damage,
             entries: Shared::new(directory, found.index),
+            pinned: None,
         })
     }
 

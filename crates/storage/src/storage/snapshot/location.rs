@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::ids::{LogIndex, PartitionId};
 use crate::storage::disk::{DiskError, Spares};
+use crate::storage::lease;
 
 use super::durable::DurableFiles;
 use super::part::PartFile;
@@ -45,20 +46,25 @@ impl Location {
         }
     }
 
-    /// Fails unless `more` bytes fit, which bring a snapshot to `total` bytes.
+    /// Fails unless `more` bytes fit, which bring a snapshot to `total` bytes. Spares and backups
+    /// give way first.
     pub fn check_space(&self, more: u64, total: u64) -> Result<(), String> {
+        let reserve = |least: u64| total.clamp(least, RESERVE_GROWTH * least);
+        let needed = |least| more.saturating_add(reserve(least));
         let (path, free, least, setting) = match self {
             Self::DataDirectory { files, spares, segment_bytes } => {
                 spares.free_up(more.saturating_add(RESERVE_GROWTH * segment_bytes));
                 let directory = files.directory();
-                (&directory.path, directory.free_bytes(), *segment_bytes, "raft.data_dir")
+                let free = directory.free_up(needed(*segment_bytes));
+                (&directory.path, free, *segment_bytes, "raft.data_dir")
             }
             Self::SpillDirectory(path) => {
-                (path, temporary::free_bytes(path), TEMPORARY_RESERVE_BYTES, "raft.spill_dir")
+                let free = lease::free_up(path, needed(TEMPORARY_RESERVE_BYTES));
+                (path, free, TEMPORARY_RESERVE_BYTES, "raft.spill_dir")
             }
             Self::Memory => return Ok(()),
         };
-        let reserve = total.clamp(least, RESERVE_GROWTH * least);
+        let reserve = reserve(least);
         match free {
             Some(free) if free < more.saturating_add(reserve) => Err(format!(
                 "not enough free space in {}: {free} bytes are free, the snapshot needs {more} \

@@ -38,3 +38,4 @@ pub use store::SnapshotStore;
 pub(super) use survey::open_stored;
 pub use survey::{OpenSnapshot, SnapshotSummary, SnapshotSurvey};
 pub use temporary::spill_directory;
+pub(super) use temporary::{free_bytes, spill_descriptor};

@@ -13,6 +13,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use crate::ids::PartitionId;
 use crate::storage::disk::files::LogFile;
 use crate::storage::disk::DiskError;
+use crate::storage::lease::Lease;
 use crate::types::checksum::{crc32c, Xxh3};
 use crate::types::snapshot::Part;
 
@@ -231,6 +232,31 @@ pub struct PartReader {
 impl PartReader {
     pub(super) fn new(file: Arc<PartFile>, expected: Part) -> Self {
         Self { scanner: PieceScanner::new(file), expected, unread: Bytes::new(), error: None }
+    }
+
+    /// Another reader, at the beginning of the part.
+    #[must_use]
+    pub fn rewound(&self) -> Self {
+        Self::new(self.scanner.file.clone(), self.expected)
+    }
+
+    /// A reader at the beginning of the part, whose file is closed if `lease` is revoked.
+    #[must_use]
+    pub fn leased(self, lease: &Lease) -> Self {
+        let (part, owner) = (&self.scanner.file, Arc::downgrade(&self.scanner.file));
+        let file = lease.hold(part.file.clone(), Some(owner));
+        let leased = PartFile { file, path: part.path.clone(), is_durable: part.is_durable };
+        Self::new(Arc::new(leased), self.expected)
+    }
+
+    /// The number of pieces in the part, if it is intact.
+    ///
+    /// # Errors
+    /// The length of the file is not available.
+    pub fn piece_count(&self) -> Result<u64, ReadError> {
+        let PartFile { file, path, .. } = &*self.scanner.file;
+        let bytes = file.length().map_err(|e| DiskError::io("stat", path, e))?;
+        Ok((bytes.saturating_sub(self.length()) / HEADER_BYTES).saturating_sub(1))
     }
 
     /// The number of bytes that the host saved.

@@ -62,29 +62,41 @@ fn check_directory(directory: &Path) -> Result<PathBuf, String> {
 }
 
 /// `None` if the file system does not report its size.
-pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
+pub(in crate::storage) fn free_bytes(directory: &Path) -> Option<u64> {
     let system = rustix::fs::statvfs(directory).ok()?;
     (system.f_blocks > 0).then(|| system.f_bavail.saturating_mul(system.f_frsize))
 }
 
 /// A private file that disappears when it is closed.
 pub(super) fn unlinked_file(directory: &Path) -> Result<Arc<dyn LogFile>, DiskError> {
-    let open = || create(directory, OFlags::TMPFILE).or_else(|_| create_and_unlink(directory));
-    let file = descriptors::open(open).map_err(|e| DiskError::io("create a file in", directory, e));
-    file.map(real_file)
+    unlinked_descriptor(directory)
+        .map(real_file)
+        .map_err(|e| DiskError::io("create a file in", directory, e))
 }
 
-/// The same in a directory that was usable at the start. It always looks empty, so a cleaner of
-/// temporary files may have removed it since.
+fn unlinked_descriptor(directory: &Path) -> io::Result<OwnedFd> {
+    descriptors::open(|| {
+        create(directory, OFlags::TMPFILE).or_else(|_| create_and_unlink(directory))
+    })
+}
+
+/// Such a file in a directory that was usable at the start.
 pub(super) fn spill_file(directory: &Path) -> Result<Arc<dyn LogFile>, DiskError> {
-    unlinked_file(directory).or_else(|error| {
+    spill_descriptor(directory)
+        .map(real_file)
+        .map_err(|e| DiskError::io("create a file in", directory, e))
+}
+
+/// The directory always looks empty, so a cleaner of temporary files may have removed it.
+pub(in crate::storage) fn spill_descriptor(directory: &Path) -> io::Result<OwnedFd> {
+    unlinked_descriptor(directory).or_else(|error| {
         let created = || DirBuilder::new().mode(0o700).recursive(true).create(directory).is_ok();
         if !directory.exists() && created() {
             log::warn!(
                 "the spill directory {} was missing, and has been created again",
                 directory.display()
             );
-            return unlinked_file(directory);
+            return unlinked_descriptor(directory);
         }
         Err(error)
     })

@@ -103,6 +103,7 @@ impl MarkFile {
     }
 
     fn try_write(&mut self, directory: &Directory, mark: Mark) -> Result<(), DiskError> {
+        self.file.take_if(|file| file.is_unlinked());
         let is_new = self.file.is_none();
         let open = || directory.file(NAME, OpenMode::CreateIfMissing);
         let file = self.file.take().map_or_else(open, Ok)?;

@@ -10,7 +10,9 @@ use super::checkpoints::{checkpoint, cut, entries, keep, payload};
 use super::model::{first_write, open, options, DIRECTORY};
 use crate::storage::disk::simulated::SimulatedFiles;
 use crate::storage::disk::survey::Survey;
-use crate::storage::disk::{segment, DiskError, DiskLog, FileSystem as _, RealFiles};
+use crate::storage::disk::{
+    segment, DiskError, DiskLog, DiskOptions, FileSystem as _, Prepare, RealFiles,
+};
 
 /// The entries between two checkpoints, which fill five segments.
 const SPAN: u64 = 19;
@@ -135,4 +137,47 @@ fn compaction_overwrites_neither_the_segments_of_a_backup_nor_hard_links() {
     assert!(linked() == before);
     let (first, last) = (2 * SPAN + 1, 3 * SPAN);
     assert_intact(&backup.read(first, last + 1, u64::MAX).unwrap(), first, last);
+}
+
+#[test]
+fn optional_files_that_are_deleted_are_created_again() {
+    let place = tempfile::tempdir().unwrap();
+    let options = DiskOptions { prepare: Prepare::InBackground, ..options() };
+    let open = || DiskLog::open(place.path(), options.clone(), Arc::new(RealFiles)).unwrap().1;
+    let mut log = write_spans(open(), 2);
+    for number in 2..5 {
+        while !place.path().join("spare.log").exists() {
+            std::thread::yield_now();
+        }
+        for file in fs::read_dir(place.path()).unwrap().map(Result::unwrap) {
+            let name = file.file_name().into_string().unwrap();
+            if ["spare", "SYNCED", "LOCK"].iter().any(|it| name.starts_with(it)) {
+                // The log may have taken a spare meanwhile.
+                let _ = fs::remove_file(file.path());
+            }
+        }
+        write_span(&mut log, number).unwrap();
+    }
+    log.close().unwrap();
+    assert!(place.path().join("SYNCED").exists());
+    let (first, last) = (4 * SPAN + 1, 5 * SPAN);
+    assert_intact(&open().reader().read(first, last + 1, u64::MAX).unwrap(), first, last);
+}
+
+#[test]
+fn a_backup_closes_each_segment_that_it_has_read() {
+    let place = tempfile::tempdir().unwrap();
+    drop(write_spans(DiskLog::open(place.path(), options(), Arc::new(RealFiles)).unwrap().1, 1));
+    let open_files = || {
+        let links = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        links.flat_map(|it| fs::read_link(it.path())).filter(|it| it.starts_with(&place)).count()
+    };
+    let (mut backup, mut counts) = (Survey::pinned(place.path()).unwrap(), Vec::new());
+    for index in 1..=SPAN {
+        assert_intact(&backup.read(index, index + 1, u64::MAX).unwrap(), index, index);
+        backup.release_through(index);
+        counts.push(open_files());
+    }
+    counts.dedup();
+    assert!(counts.len() >= 5 && counts.ends_with(&[0]), "{counts:?}");
 }

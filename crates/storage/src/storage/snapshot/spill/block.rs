@@ -13,8 +13,9 @@ use raft::eraftpb::Entry;
 
 use crate::storage::disk::files::LogFile;
 use crate::storage::disk::DiskError;
+use crate::storage::lease;
 use crate::storage::snapshot::error::describe;
-use crate::storage::snapshot::temporary::{free_bytes, spill_file};
+use crate::storage::snapshot::temporary::spill_file;
 use crate::types::checksum::xxh3;
 
 /// A full spill has about this many files. More would free space sooner, but cost descriptors.
@@ -79,7 +80,8 @@ impl BlockFiles {
             last_index = entry.index;
         }
         let length = self.buffer.len();
-        if free_bytes(&self.directory).is_some_and(|free| free < length as u64 + RESERVE_BYTES) {
+        let needed = length as u64 + RESERVE_BYTES;
+        if lease::free_up(&self.directory, needed).is_some_and(|free| free < needed) {
             let (path, reserve) = (self.directory.display(), RESERVE_BYTES >> 20);
             return Err(format!("not enough free space in {path}: {reserve} MiB must stay free"));
         }
