@@ -38,6 +38,10 @@ pub struct Barriers {
     reads: BTreeMap<u64, Read>,
     last: u64,
     request: Option<Request>,
+    /// The last read that needs only its index, and its deadline, until it has that index.
+    probe: Option<(u64, Time)>,
+    /// The last such read that was answered, and its index.
+    probed: Option<(u64, LogIndex)>,
 }
 
 impl Barriers {
@@ -48,8 +52,24 @@ impl Barriers {
         self.last
     }
 
+    /// Starts a read that waits for no delivery, and returns its number.
+    pub fn start_probe(&mut self, deadline: Time) -> u64 {
+        self.last += 1;
+        self.probe = Some((self.last, deadline));
+        self.last
+    }
+
+    pub fn has_probe(&self) -> bool {
+        self.probe.is_some()
+    }
+
+    /// A commit index that a quorum has confirmed since `probe` was started.
+    pub fn probed_index(&self, probe: u64) -> Option<LogIndex> {
+        self.probed.filter(|&(answered, _)| answered >= probe).map(|(_, index)| index)
+    }
+
     pub fn is_empty(&self) -> bool {
-        self.reads.is_empty()
+        self.reads.is_empty() && !self.has_probe()
     }
 
     /// A read has its index, and waits for the apply workers.
@@ -59,7 +79,8 @@ impl Barriers {
 
     /// The read to ask `leader` about now, if any. The request then counts as sent.
     pub fn due_request(&mut self, leader: (Term, MemberId), now: Time) -> Option<u64> {
-        let (&read, _) = self.reads.last_key_value().filter(|(_, it)| it.index.is_none())?;
+        let unanswered = self.reads.last_key_value().filter(|(_, it)| it.index.is_none());
+        let read = unanswered.map(|(&read, _)| read).max(self.probe.map(|(read, _)| read))?;
         let is_open = |it: Request| {
             it.read >= read && it.leader == leader && now.millis_since(it.at) < REPEAT_MS
         };
@@ -72,6 +93,9 @@ impl Barriers {
 
     /// The answer to the request for `read`.
     pub fn set_index(&mut self, read: u64, index: LogIndex) {
+        if let Some((probe, _)) = self.probe.take_if(|(probe, _)| *probe <= read) {
+            self.probed = Some((probe, index));
+        }
         let unanswered =
             self.reads.range_mut(..=read).rev().take_while(|(_, it)| it.index.is_none());
         unanswered.for_each(|(_, read)| read.index = Some(index));
@@ -85,6 +109,7 @@ impl Barriers {
         now: Time,
         mut end: impl FnMut(u64, Result<(), ReadError>),
     ) {
+        self.probe.take_if(|(_, deadline)| *deadline <= now);
         self.reads.retain(|&id, read| {
             let result = match (obstacle, read.index) {
                 (Some(Obstacle::Lasting(error)), _) => Err(error),
@@ -119,6 +144,19 @@ mod tests {
         let mut ended = Vec::new();
         barriers.poll(LogIndex(delivered), None, now, |id, result| ended.push((id, result)));
         ended
+    }
+
+    #[test]
+    fn a_probe_needs_no_delivery_and_takes_no_answer_to_an_earlier_request() {
+        let mut barriers = Barriers::default();
+        let first = barriers.start_probe(LATE);
+        assert_eq!(barriers.due_request(leader(1), Time(0)), Some(first));
+        barriers.set_index(first, LogIndex(7));
+        let second = barriers.start_probe(LATE);
+        barriers.set_index(first, LogIndex(7));
+        assert_eq!([first, second].map(|it| barriers.probed_index(it)), [Some(LogIndex(7)), None]);
+        assert_eq!(poll(&mut barriers, 0, LATE), []);
+        assert!(barriers.is_empty());
     }
 
     #[test]

@@ -103,20 +103,26 @@ pub fn obstacle(
     expects_load: bool,
     view: &View,
 ) -> Option<Obstacle> {
-    let leader = node.and_then(|node| view.peers.get(view.peers.leader_of(node)?));
-    let has_old_leader = leader.is_some_and(|it| it.run.is_some() && !it.knows(Level::READS));
+    if let Some(error) = index_obstacle(node, view) {
+        return Some(Obstacle::Lasting(error));
+    }
     let error = match database {
-        _ if view.is_leaving => ReadError::ShuttingDown,
-        _ if view.exclusion.is_some() => ReadError::Excluded,
-        _ if has_old_leader => ReadError::OldLeader,
         DatabaseState::Clean | DatabaseState::Speculative if view.has_database => return None,
         DatabaseState::Clean | DatabaseState::Speculative => {
             ReadError::Database(DatabaseState::Missing)
         }
         state => ReadError::Database(state),
     };
-    Some(match error {
-        ReadError::Database(_) if expects_load => Obstacle::Temporary(error),
-        _ => Obstacle::Lasting(error),
-    })
+    Some(if expects_load { Obstacle::Temporary(error) } else { Obstacle::Lasting(error) })
+}
+
+/// Why this replica cannot even obtain a read index.
+pub fn index_obstacle(node: Option<&Node>, view: &View) -> Option<ReadError> {
+    let leader = node.and_then(|node| view.peers.get(view.peers.leader_of(node)?));
+    let has_old_leader = leader.is_some_and(|it| it.run.is_some() && !it.knows(Level::READS));
+    match () {
+        () if view.is_leaving => Some(ReadError::ShuttingDown),
+        () if view.exclusion.is_some() => Some(ReadError::Excluded),
+        () => has_old_leader.then_some(ReadError::OldLeader),
+    }
 }

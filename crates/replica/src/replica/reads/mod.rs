@@ -10,4 +10,4 @@ mod exchange;
 
 pub use barriers::{Barriers, Obstacle};
 pub use confirmation::{append_round, Confirmation};
-pub use exchange::{obstacle, Exchange};
+pub use exchange::{index_obstacle, obstacle, Exchange};

@@ -12,9 +12,11 @@ use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
 use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
+use crate::replica::reads;
 use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Action, EarlierReleases, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
+use crate::types::read::ReadError;
 use crate::types::snapshot::{
     DatabaseState, Epoch, Provenance, RefusalKind, SaveAbility, SnapshotEvent, SnapshotId,
     SnapshotMessage,
@@ -80,6 +82,37 @@ impl Replica {
             // Raft's commit index may be ahead of the entries that have reached the log.
             commit: self.dispatcher.head().applied(),
             snapshot: stored.map(|it| it.manifest.clone()),
+        })
+    }
+
+    /// Asks the leader to confirm its commit index. Returns a number for [`Self::confirmed_commit`].
+    pub fn confirm_commit(&mut self, timeout_ms: u64) -> u64 {
+        self.clock.mark_active();
+        self.barriers.start_probe(self.clock.moment().plus_millis(timeout_ms))
+    }
+
+    /// A commit index that a quorum has confirmed since that request, once there is one.
+    ///
+    /// # Errors
+    /// This replica cannot ask the leader.
+    pub fn confirmed_commit(&self, request: u64) -> Result<Option<LogIndex>, ReadError> {
+        let obstacle = reads::index_obstacle(self.node(), &self.view());
+        obstacle.map_or(Ok(self.barriers.probed_index(request)), Err)
+    }
+
+    /// The last entry that a backup would include. `None` while the replica is still fetching the
+    /// snapshot, or the entries, that precede its Raft log.
+    pub fn backup_reach(&self) -> Option<LogIndex> {
+        let (policy, view) = (self.policy(), self.snapshot_view());
+        let is_complete = policy.is_log_whole(&view) || policy.has_restart_point(&view);
+        if !is_complete && !self.has_database() && policy.expects_load(&view) {
+            return None;
+        }
+        // A data directory has the entries even if a slow host holds up the dispatcher.
+        Some(if view.is_durable {
+            self.node()?.commit_index()
+        } else {
+            self.dispatcher.head().applied()
         })
     }
 

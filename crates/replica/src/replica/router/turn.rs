@@ -429,7 +429,10 @@ impl Replica {
     }
 
     fn request_reads(&mut self) {
-        let may_ask = !self.barriers.is_empty() && self.read_obstacle().is_none();
+        let may_ask = match self.barriers.has_probe() {
+            true => reads::index_obstacle(self.node(), &self.view()).is_none(),
+            false => !self.barriers.is_empty() && self.read_obstacle().is_none(),
+        };
         let now = self.clock.moment();
         let Some(mut reads) = self.reads() else { return };
         if may_ask {
