@@ -3,8 +3,9 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::config::cluster::{voters_of, ClusterFile, ListedShard};
-use crate::config::members::{other_shards, read_history, read_lineage};
-use crate::config::Configuration;
+use crate::config::members::{other_shards, read_history, read_lineage, MemberTable};
+use crate::config::{description, Configuration};
+use crate::ids::GroupId;
 use crate::runtime::{
     Bound, Cluster, MembersConfig, Runtime, RuntimeConfig, RuntimeHost, StartError, Storage,
     Threads,
@@ -25,6 +26,24 @@ pub(crate) struct Instance {
     pub last_backup: LastBackup,
     /// Why it has no control socket, although that is not turned off.
     pub control_problem: OnceLock<String>,
+}
+
+impl Instance {
+    /// Creates the files that only describe the replica again if they are missing. Call it regularly.
+    pub(super) fn restore_optional_files(&self) {
+        let Some(data_dir) = &self.runtime.data_dir else { return };
+        // A directory that has been emptied must stay empty.
+        if self.runtime.failure_cell().is_set()
+            || !disk::group_directory(data_dir, GroupId(0)).exists()
+        {
+            return;
+        }
+        self.last_backup.refresh();
+        if !data_dir.join(MemberTable::DESCRIPTION_FILE_NAME).exists() {
+            // The next call tries again.
+            let _ = description::store(&self.live.get(), data_dir);
+        }
+    }
 }
 
 /// A replica whose certificates are loaded and whose storage is open. It has no port or thread yet.

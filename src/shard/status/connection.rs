@@ -37,6 +37,17 @@ impl Listener {
         }
     }
 
+    /// Creates a control socket again that has been deleted, as by a cleaner of temporary files.
+    pub fn restore(&mut self, registry: &Registry, token: Token) {
+        let Self::Control(socket) = self else { return };
+        let Some(mut new) = socket.replacement() else { return };
+        if new.listener().register(registry, token, Interest::READABLE).is_ok() {
+            let path = new.path().display();
+            log::warn!("the control socket {path} was missing, and has been created again");
+            *socket = new;
+        }
+    }
+
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         match self {
             Self::Port(listener, _) => listener.register(registry, token, Interest::READABLE),

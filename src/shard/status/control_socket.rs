@@ -30,6 +30,8 @@ pub struct ControlSocket {
     /// The device and inode of the socket file.
     file: (u64, u64),
     listener: UnixListener,
+    /// Its directory is a default one, which another user could create.
+    is_default: bool,
 }
 
 /// The preferred path of the socket of `process` for this user, or `None` if the socket is off.
@@ -93,7 +95,10 @@ impl ControlSocket {
         for directory in directories {
             let path = directory.join(name);
             match location::claim(directory).and_then(|()| Self::open(path.clone())) {
-                Ok(socket) => return Ok(socket),
+                Ok(mut socket) => {
+                    socket.is_default = true;
+                    return Ok(socket);
+                }
                 Err(error) => failures.push(format!("{}: {error}", path.display())),
             }
         }
@@ -124,7 +129,18 @@ impl ControlSocket {
         }
         listen(&socket, BACKLOG)?;
         let file = file_id(&fs::symlink_metadata(&path)?);
-        Ok(Self { path, file, listener: UnixListener::from(socket) })
+        Ok(Self { path, file, listener: UnixListener::from(socket), is_default: false })
+    }
+
+    /// A new socket, if the file of this one has been deleted and can be created again.
+    pub(super) fn replacement(&self) -> Option<Self> {
+        fs::symlink_metadata(&self.path).err().filter(|it| it.kind() == io::ErrorKind::NotFound)?;
+        if self.is_default {
+            location::claim(self.path.parent()?).ok()?;
+        }
+        let mut socket = Self::open(self.path.clone()).ok()?;
+        socket.is_default = self.is_default;
+        Some(socket)
     }
 
     /// For events.

@@ -183,6 +183,9 @@ impl Server {
             if now >= self.next_look {
                 self.next_look = now + LOOK_EVERY;
                 self.informant.look();
+                for listener in &mut self.listeners {
+                    listener.restore(self.poll.registry(), LISTENER);
+                }
             }
         }
     }

@@ -241,6 +241,7 @@ impl Informant for Pages {
     fn look(&mut self) {
         self.backups.expire();
         self.backups.retained.poll(&self.instance);
+        self.instance.restore_optional_files();
         self.history.look(&self.instance.runtime);
     }
 }

@@ -89,6 +89,22 @@ fn a_data_directory_stands_in_for_the_files() {
 }
 
 #[test]
+fn a_replica_creates_its_socket_and_its_optional_files_again() {
+    let layout = Layout::new();
+    let builder = Builder::new("a").member("a", &format!("{}:7001", layout.host));
+    let socket = layout.path("socket").display().to_string();
+    let _a = start(builder.data_dir(layout.path("a")).set("control_socket", &socket));
+    until(&layout, 0, "status -f a", "Last backup: none");
+    until(&layout, 0, "backup -f a -o backup", "Wrote a backup");
+    let files = ["socket", "a/DESCRIPTION", "a/LAST_BACKUP"].map(|name| layout.path(name));
+    for file in &files {
+        std::fs::remove_file(file).unwrap();
+    }
+    harness::wait::wait_until(|| files.iter().all(|file| file.exists()));
+    until(&layout, 0, "snapshot -f a", "a has stored a snapshot");
+}
+
+#[test]
 fn a_replica_in_memory_is_reached_by_its_socket_and_its_own_backup_is_restored() {
     let layout = Layout::new();
     let old = start(
