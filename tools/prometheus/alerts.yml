@@ -181,6 +181,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} found a damaged snapshot; check its disk"
+  - name: mako-raft-backups
+    rules:
+      # These suit a daily backup. The delay covers a restart of the replica that has served it.
+      - alert: MakoRaftBackupOld
+        expr: min by (shard) (mako_raft_last_backup_age_seconds) > 2 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of shard {{ $labels.shard }} is more than two days old"
+      - alert: MakoRaftBackupMissing
+        expr: group by (shard) (mako_raft_live) unless on (shard) mako_raft_last_backup_age_seconds
+        for: 2d
+        labels: {severity: warning}
+        annotations:
+          summary: "No replica of shard {{ $labels.shard }} has known of a backup for two days"
   - name: mako-raft-tls
     rules:
       # The second term covers replicas of earlier releases, which lack the first metric.

@@ -393,3 +393,26 @@ tests:
           - exp_labels: {severity: warning, instance: a1}
             exp_annotations:
               summary: "The TLS files of a1 are broken; it would not start again"
+
+  - name: a shard alerts if its newest backup is old, or if it has none
+    interval: 4m
+    input_series:
+      - {series: 'mako_raft_last_backup_age_seconds{shard="a",instance="a1"}', values: 2592000+240x20}
+      - {series: 'mako_raft_last_backup_age_seconds{shard="b",instance="b1"}', values: 2592000+240x20}
+      - {series: 'mako_raft_last_backup_age_seconds{shard="b",instance="b2"}', values: 3600x730}
+      - {series: 'mako_raft_live{shard="b",instance="b1"}', values: 1x730}
+      - {series: 'mako_raft_live{shard="c",instance="c1"}', values: 1x730}
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: MakoRaftBackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning, shard: a}
+            exp_annotations:
+              summary: "The last backup of shard a is more than two days old"
+      - {eval_time: 1d, alertname: MakoRaftBackupMissing, exp_alerts: []}
+      - eval_time: 2d10m
+        alertname: MakoRaftBackupMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, shard: c}
+            exp_annotations:
+              summary: "No replica of shard c has known of a backup for two days"

@@ -217,6 +217,7 @@ fn assert_has_all_that_is_queried(metrics: &str) {
         "mako_raft_cluster_waits_for_shard",
         "mako_raft_cluster_halted",
         "mako_raft_cluster_calls_failing",
+        "mako_raft_last_backup_age_seconds",
         "mako_raft_snapshot_age_seconds",
         "mako_raft_snapshot_last_duration_seconds",
         "mako_raft_snapshot_progress_bytes",
