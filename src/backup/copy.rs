@@ -1,5 +1,6 @@
 //! From a source to a backup, and the rules for a complete one.
 
+use std::collections::VecDeque;
 use std::io::Write;
 
 use bytes::Bytes;
@@ -30,6 +31,8 @@ pub trait Source {
     }
     /// At least one of the entries that follow `after`.
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String>;
+    /// The entries through `last` will not be read again.
+    fn release_through(&mut self, _last: LogIndex) {}
     /// The next piece of a part of the snapshot, or `None` at its end.
     fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String>;
 }
@@ -51,64 +54,117 @@ pub fn copy_through(
     epoch: Option<u64>,
     output: impl Write,
 ) -> Result<Summary, BackupError> {
-    let mut holdings = source.holdings().clone();
-    let base = holdings.snapshot_index();
-    let required = match epoch {
-        Some(epoch) => {
-            holdings.commit = find_opening(source, epoch)?;
-            holdings.commit
+    let mut copier = Copier::new(source, required, epoch, output)?;
+    loop {
+        if let Some(summary) = copier.step(source)? {
+            return Ok(summary);
         }
-        None => required,
-    };
-    if base.max(holdings.commit) == LogIndex(0) {
-        return Err("it has no committed entry yet; back up another replica".to_owned().into());
     }
-    let complete_at = holdings.complete_at();
-    if complete_at > holdings.commit.max(base) {
-        return Err(format!(
-            "no complete backup is possible: the stored snapshot needs the entries through \
-             {complete_at}, and this replica has only reached entry {}; try again, or back up \
-             another replica",
-            holdings.commit
-        )
-        .into());
-    }
-    let required = required.max(complete_at);
-    if base < holdings.entries_after.min(required) {
-        return Err(format!(
+}
+
+/// A copy that proceeds one record at a time.
+#[derive(Clone)]
+pub(super) struct Copier<W> {
+    writer: Writer<W>,
+    /// Entries are read until their `commit` is reached.
+    holdings: Holdings,
+    required: LogIndex,
+    /// No later entry may be included.
+    end: LogIndex,
+    epoch: Epoch,
+    /// The parts of the snapshot that are not complete yet.
+    parts: VecDeque<PartitionId>,
+}
+
+impl<W: Write> Copier<W> {
+    /// The arguments are those of [`copy_through`].
+    pub fn new(
+        source: &mut dyn Source,
+        required: LogIndex,
+        epoch: Option<u64>,
+        output: W,
+    ) -> Result<Self, BackupError> {
+        let mut holdings = source.holdings().clone();
+        let base = holdings.snapshot_index();
+        let required = match epoch {
+            Some(epoch) => {
+                holdings.commit = find_opening(source, epoch)?;
+                holdings.commit
+            }
+            None => required,
+        };
+        if base.max(holdings.commit) == LogIndex(0) {
+            return Err("it has no committed entry yet; back up another replica".to_owned().into());
+        }
+        let complete_at = holdings.complete_at();
+        if complete_at > holdings.commit.max(base) {
+            return Err(format!(
+                "no complete backup is possible: the stored snapshot needs the entries through \
+                 {complete_at}, and this replica has only reached entry {}; try again, or back up \
+                 another replica",
+                holdings.commit
+            )
+            .into());
+        }
+        let required = required.max(complete_at);
+        if base < holdings.entries_after.min(required) {
+            return Err(format!(
             "no complete backup is possible: the Raft log is compacted up to entry {}, and no \
-             stored snapshot reaches that far. The host needs snapshot callbacks; if it has them, \
-             back up a replica whose database is complete",
+                 stored snapshot reaches that far. The host needs snapshot callbacks; if it has them, \
+                 back up a replica whose database is complete",
             holdings.entries_after
         )
         .into());
+        }
+        holdings.commit = holdings.commit.max(base);
+        // The findings concern only the old shard, and earlier releases could not read them.
+        let mut header = holdings.clone();
+        if let Some(manifest) = &mut header.snapshot {
+            (manifest.start.checks, manifest.start.origin) = Default::default();
+        }
+        let mut writer = Writer::new(output, &header, source.has_timed_entries());
+        writer.set_shard_name(source.shard_name());
+        let end = epoch.map_or(LogIndex(u64::MAX), |_| required);
+        let snapshot = holdings.snapshot.as_ref();
+        let epoch = snapshot.map_or_else(Epoch::default, |it| it.start.epoch);
+        let parts = snapshot.iter().flat_map(|manifest| manifest.partitions()).collect();
+        Ok(Self { writer, holdings, required, end, epoch, parts })
     }
-    holdings.commit = holdings.commit.max(base);
-    // The findings concern only the old shard, and earlier releases could not read them.
-    let mut header = holdings.clone();
-    if let Some(manifest) = &mut header.snapshot {
-        (manifest.start.checks, manifest.start.origin) = Default::default();
+
+    pub fn output_mut(&mut self) -> &mut W {
+        self.writer.output_mut()
     }
-    let mut writer = Writer::new(output, &header, source.has_timed_entries());
-    writer.set_shard_name(source.shard_name());
-    let end = epoch.map_or(LogIndex(u64::MAX), |_| required);
-    let snapshot = holdings.snapshot.as_ref();
-    let mut epoch = snapshot.map_or_else(Epoch::default, |it| it.start.epoch);
-    while writer.last() < holdings.commit {
-        let mut entries = match source.entries(writer.last()) {
-            Err(_) if writer.last() >= required => break,
+
+    /// Writes at most one record. Returns the summary with the last.
+    pub fn step(&mut self, source: &mut dyn Source) -> Result<Option<Summary>, BackupError> {
+        if self.writer.last() < self.holdings.commit {
+            return self.copy_entries(source).map(|()| None);
+        }
+        source.release_through(LogIndex(u64::MAX));
+        let Some(&partition) = self.parts.front() else { return Ok(Some(self.writer.finish()?)) };
+        match source.piece(partition)? {
+            Some(piece) => self.writer.piece(partition, &piece)?,
+            None => _ = self.parts.pop_front(),
+        }
+        Ok(None)
+    }
+
+    fn copy_entries(&mut self, source: &mut dyn Source) -> Result<(), BackupError> {
+        let last = self.writer.last();
+        source.release_through(last);
+        let mut entries = match source.entries(last) {
+            Err(_) if last >= self.required => {
+                self.holdings.commit = last;
+                return Ok(());
+            }
             entries => entries?,
         };
-        entries.retain(|entry| entry.index <= end.0);
-        entries.iter_mut().try_for_each(|entry| strip_entry(entry, snapshot, &mut epoch))?;
-        writer.entries(&entries)?;
-    }
-    for partition in holdings.snapshot.iter().flat_map(|manifest| manifest.partitions()) {
-        while let Some(piece) = source.piece(partition)? {
-            writer.piece(partition, &piece)?;
+        entries.retain(|entry| entry.index <= self.end.0);
+        for entry in &mut entries {
+            strip_entry(entry, self.holdings.snapshot.as_ref(), &mut self.epoch)?;
         }
+        Ok(self.writer.entries(&entries)?)
     }
-    Ok(writer.finish()?)
 }
 
 /// The entry that opens `epoch`, which must come after everything that the snapshot contains.

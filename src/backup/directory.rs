@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 
+use super::format::PIECE_OVERHEAD_BYTES;
 use super::history::{is_compacted_without_snapshot, History};
 use super::{membership, Source};
 use crate::config::members::{shard_name_in, ShardName};
 use crate::ids::{LogIndex, PartitionId};
 use crate::storage::disk::survey::Survey;
 use crate::storage::disk::{self, RealFiles};
+use crate::storage::lease::Lease;
 use crate::storage::snapshot::PartReader;
 use crate::types::backup::Holdings;
 
@@ -20,9 +23,11 @@ use crate::types::backup::Holdings;
 const ATTEMPTS_MAX: usize = 50;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Keeps every file of the directory open, so that compaction cannot take any away.
+/// Keeps each file open until it has been copied, so that compaction cannot take it away. A replica
+/// in this process closes them all if it needs their space.
 pub struct DirectorySource {
-    history: History,
+    history: Arc<History>,
+    lease: Lease,
     holdings: Holdings,
     parts: BTreeMap<PartitionId, PartReader>,
     idle_time: Option<Duration>,
@@ -37,6 +42,16 @@ impl DirectorySource {
         required: Option<LogIndex>,
         warn: fn(&str),
     ) -> Result<Self, String> {
+        let lease = Lease::default();
+        Self::open_with(data_dir, required, warn, &lease).map_err(|error| cause(&lease, error))
+    }
+
+    fn open_with(
+        data_dir: &Path,
+        required: Option<LogIndex>,
+        warn: fn(&str),
+        lease: &Lease,
+    ) -> Result<Self, String> {
         let groups =
             disk::logged_groups(&RealFiles, data_dir).map_err(|error| error.to_string())?;
         let (group, partitions) = match <[_; 1]>::try_from(groups) {
@@ -47,12 +62,12 @@ impl DirectorySource {
             Err(_) => return Err("it has several Raft groups; use mako-raft convert first".into()),
         };
         let directory = disk::group_directory(data_dir, group);
-        let survey = survey(&directory, required)?;
+        let survey = survey(&directory, required, lease)?;
         membership::check_directory(data_dir, survey.process, warn)?;
         let idle_time = idle_time(&directory, &survey);
         let (lineage, _) = survey.membership.clone().ok_or("its replica never joined a shard")?;
         let snapshot = survey.open_snapshot().map_err(|error| error.to_string())?;
-        let history = History::new(survey)?;
+        let mut history = History::new(survey)?;
         let finding = history.examine(snapshot.as_ref().map(|(manifest, _)| manifest))?;
         // Starting such a replica repairs nothing. The copy refuses it with the right advice.
         let has_own_files = is_compacted_without_snapshot(&directory, snapshot.is_some());
@@ -68,14 +83,44 @@ impl DirectorySource {
             snapshot,
         };
         let has_timed_entries = history.has_timed_entries(holdings.snapshot_index())?;
+        history.release_through(holdings.snapshot_index());
         Ok(Self {
-            history,
+            history: Arc::new(history),
+            lease: lease.clone(),
             holdings,
             parts: parts.unwrap_or_default(),
             idle_time,
             has_timed_entries,
             shard_name: shard_name_in(data_dir),
         })
+    }
+
+    /// Another source with the same files, which stay open while either needs them. Call it before
+    /// anything has been copied.
+    pub(super) fn share(&self) -> Self {
+        let parts = self.parts.iter().map(|(&partition, reader)| (partition, reader.rewound()));
+        Self { parts: parts.collect(), ..self.share_entries() }
+    }
+
+    /// The same, but every part of its snapshot is empty.
+    pub(super) fn share_entries(&self) -> Self {
+        Self {
+            history: self.history.clone(),
+            lease: self.lease.clone(),
+            holdings: self.holdings.clone(),
+            parts: BTreeMap::new(),
+            shard_name: self.shard_name.clone(),
+            ..*self
+        }
+    }
+
+    /// The size of the snapshot's records in a backup.
+    pub(super) fn snapshot_bytes(&self) -> Result<u64, String> {
+        let bytes = |part: &PartReader| {
+            let pieces = part.piece_count().map_err(|error| cause(&self.lease, error))?;
+            Ok(part.length() + pieces * PIECE_OVERHEAD_BYTES)
+        };
+        self.parts.values().map(bytes).sum()
     }
 
     /// How long the Raft log had not been modified when it was opened.
@@ -89,6 +134,11 @@ impl DirectorySource {
     }
 }
 
+/// A file that was closed to free its space must not look like a fault of the disk.
+fn cause(lease: &Lease, error: impl ToString) -> String {
+    lease.check().err().unwrap_or_else(|| error.to_string())
+}
+
 fn idle_time(directory: &Path, survey: &Survey) -> Option<Duration> {
     let segment = directory.join(format!("segment-{:010}.log", survey.segments.last()?.number));
     segment.metadata().ok()?.modified().ok()?.elapsed().ok()
@@ -96,10 +146,14 @@ fn idle_time(directory: &Path, survey: &Survey) -> Option<Duration> {
 
 /// A record that is being written looks like damage at the end of the log. That is harmless if the
 /// log before it has what is required, or if a later look finds the log intact beyond that place.
-fn survey(directory: &Path, mut required: Option<LogIndex>) -> Result<Survey, String> {
+fn survey(
+    directory: &Path,
+    mut required: Option<LogIndex>,
+    lease: &Lease,
+) -> Result<Survey, String> {
     let mut previous_damage = None;
     for _ in 0..ATTEMPTS_MAX {
-        let survey = Survey::pinned(directory).map_err(|error| error.to_string())?;
+        let survey = Survey::leased(directory, lease).map_err(|error| error.to_string())?;
         let (damage, commit) =
             (survey.damage.as_ref(), survey.commit_index().min(survey.last_index));
         if required.map_or(damage.is_none(), |required| commit >= required.0) {
@@ -130,11 +184,21 @@ impl Source for DirectorySource {
     }
 
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
-        self.history.read(after)
+        self.history.read(after).map_err(|error| cause(&self.lease, error))
+    }
+
+    fn release_through(&mut self, last: LogIndex) {
+        if let Some(history) = Arc::get_mut(&mut self.history) {
+            history.release_through(last);
+        }
     }
 
     fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String> {
-        let reader = self.parts.get_mut(&partition).ok_or("a part of the snapshot is missing")?;
-        reader.next_piece().map_err(|error| error.to_string())
+        let Some(reader) = self.parts.get_mut(&partition) else { return Ok(None) };
+        let piece = reader.next_piece().map_err(|error| cause(&self.lease, error))?;
+        if piece.is_none() {
+            self.parts.remove(&partition);
+        }
+        Ok(piece)
     }
 }

@@ -42,6 +42,9 @@ const BODY_BYTES_MAX: usize = 32 << 20;
 /// No shard gets near this index or term, and the restored one must be able to count on.
 const NUMBER_MAX: u64 = u64::MAX / 4;
 
+/// What a PIECE record adds to the bytes of the snapshot.
+pub const PIECE_OVERHEAD_BYTES: u64 = 1 + 4 + 4 + 8;
+
 const HEADER: u8 = 1;
 const ENTRIES: u8 = 2;
 const PIECE: u8 = 3;
@@ -102,6 +105,7 @@ fn checksum(seed: u64, pieces: &[&[u8]]) -> u64 {
 }
 
 /// Writes a backup.
+#[derive(Clone)]
 pub struct Writer<W> {
     output: W,
     checksum: u64,
@@ -164,9 +168,13 @@ impl<W: Write> Writer<W> {
         self.record(PIECE, &partition.0.to_le_bytes(), bytes)
     }
 
-    pub fn finish(mut self) -> io::Result<Summary> {
+    pub fn output_mut(&mut self) -> &mut W {
+        &mut self.output
+    }
+
+    pub fn finish(&mut self) -> io::Result<Summary> {
         self.record(END, &self.summary.last.0.to_le_bytes(), &[])?;
-        self.output.flush().map(|()| self.summary)
+        self.output.flush().map(|()| self.summary.clone())
     }
 
     fn record(&mut self, kind: u8, prefix: &[u8], rest: &[u8]) -> io::Result<()> {

@@ -76,6 +76,14 @@ impl History {
         Ok(entries)
     }
 
+    /// Closes the files that only the entries through `last` need. Open the snapshot first.
+    pub fn release_through(&mut self, last: LogIndex) {
+        self.survey.release_through(last.0);
+        if last >= self.log_start() {
+            self.gap_file = None;
+        }
+    }
+
     /// Checks that the entries continue the stored `snapshot`, or else begin with the first.
     pub fn examine(&self, snapshot: Option<&Manifest>) -> Result<Finding, String> {
         let unusable = snapshot.map(|it| self.objection(it)).transpose()?.flatten();

@@ -8,8 +8,14 @@ use crate::types::status::Role;
 
 const CONSEQUENCE: &str = "so it lacks the logs committed since then; back up a current member";
 
-/// Fails if the running replica `name` has the role of a former member.
-pub fn check_role(name: &str, role: Option<Role>) -> Result<(), String> {
+/// Fails if the running replica `name` has the role of a former member, or another history.
+pub fn check_member(name: &str, role: Option<Role>, is_contradicted: bool) -> Result<(), String> {
+    if is_contradicted {
+        return Err(format!(
+            "{name} has a history that contradicts the shard's; back up a current member, or rescue \
+             this history from its data directory with -r"
+        ));
+    }
     exclusion(role).map_or(Ok(()), |reason| Err(format!("{name} {reason}, {CONSEQUENCE}")))
 }
 

@@ -1,17 +1,15 @@
 //! A running replica without a data directory as the source of a backup.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::{Buf, Bytes};
 use raft::eraftpb::Entry;
 
-use super::{temporary, Source};
+use super::Source;
 use crate::ids::{LogIndex, PartitionId};
-use crate::storage::disk::{FileSystem, RealFiles};
+use crate::storage::lease::ScratchFile;
 use crate::types::backup::{decode_entries, Holdings};
 use crate::types::members::ShardName;
 
@@ -122,8 +120,7 @@ fn decode_batch(batch: Bytes) -> Result<Vec<Entry>, String> {
 
 /// Encoded batches of entries in a temporary file.
 struct Spool {
-    file: File,
-    length: u64,
+    file: ScratchFile,
     last: LogIndex,
     /// The offset and the length of the batch that follows an entry.
     batches: BTreeMap<LogIndex, (u64, usize)>,
@@ -131,25 +128,19 @@ struct Spool {
 
 impl Spool {
     fn create(directory: &Path, last: LogIndex) -> io::Result<Self> {
-        Ok(Self {
-            file: temporary::scratch_file(directory)?,
-            length: 0,
-            last,
-            batches: BTreeMap::new(),
-        })
+        Ok(Self { file: ScratchFile::create(directory)?, last, batches: BTreeMap::new() })
     }
 
     fn append(&mut self, batch: &[u8]) -> io::Result<()> {
-        RealFiles.check_length(self.length + batch.len() as u64)?;
-        self.file.write_all_at(batch, self.length)?;
-        self.batches.insert(self.last, (self.length, batch.len()));
-        self.length += batch.len() as u64;
+        let offset = self.file.length();
+        self.file.append(batch)?;
+        self.batches.insert(self.last, (offset, batch.len()));
         Ok(())
     }
 
     fn read(&self, after: LogIndex) -> Option<io::Result<Bytes>> {
         let &(offset, length) = self.batches.get(&after)?;
         let mut batch = vec![0; length];
-        Some(self.file.read_exact_at(&mut batch, offset).map(|()| batch.into()))
+        Some(self.file.read_at(&mut batch, offset).map(|_| batch.into()))
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! - `format.rs`: the file. Read this first
 //! - `cluster_manifest.rs`: what joins the files of a cluster's shards
-//! - `copy.rs`: from a source to a backup
+//! - `freshness.rs`: waits until a replica has everything that the shard has committed
+//! - `copy.rs`: from a source to a backup; `stream.rs` lets a reader drive that
 //! - `rewrite.rs`: what a restored shard keeps of the entries and the log start
 //! - `directory.rs`, `memory.rs`: the two sources; `running.rs` chooses between them
 //! - `history.rs`: the snapshot and the entries that a data directory can supply
@@ -11,8 +12,8 @@
 //!
 //! # Design
 //!
-//! - The command reads a data directory itself, so a backup costs the event loop nothing. It opens
-//!   all files first, so that compaction cannot remove them.
+//! - A data directory is read from its files, so a backup costs the event loop nothing. They are all
+//!   opened first, so that compaction cannot remove them, but under a lease (`storage/lease.rs`).
 //! - A replica without a data directory serves one small piece per request, so a slow reader uses
 //!   none of its memory.
 
@@ -21,12 +22,14 @@ mod copy;
 mod directory;
 mod error;
 mod format;
+mod freshness;
 mod history;
 mod membership;
 mod memory;
 mod output;
 mod rewrite;
 mod running;
+mod stream;
 mod temporary;
 
 pub use cluster_manifest::ClusterManifest;
@@ -34,14 +37,17 @@ pub use copy::{copy, copy_through, Source};
 pub use directory::DirectorySource;
 pub use error::BackupError;
 pub use format::{Item, Reader, Summary};
+pub use freshness::Freshness;
+pub(crate) use freshness::{Confirmation, CONFIRMATION_TIMEOUT, UNKNOWN_REQUEST};
 pub use history::{is_compacted_without_snapshot, Finding, History};
-pub use membership::check_role;
+pub use membership::check_member;
 pub use output::{sync_parent, BackupFile, Output, Stream};
 pub use rewrite::{
     check_restored_entry, joined_place, opening_in, rename_cluster, restored_log_start, strip_entry,
 };
-pub use running::{from_replica, from_replica_through, RunningReplica};
-pub(crate) use temporary::scratch_file;
+pub(crate) use running::{from_memory_through, scratch_directory};
+pub use running::{from_replica, RunningReplica};
+pub(crate) use stream::DirectoryStream;
 
 #[cfg(test)]
 mod tests;

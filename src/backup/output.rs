@@ -6,10 +6,13 @@ use std::path::Path;
 
 use super::temporary::Destination;
 use crate::storage::disk::{FileSystem, RealFiles};
+use crate::storage::lease::RESERVE_BYTES;
 use crate::sys::descriptors;
 
 /// One large sync at the end would hold up the syncs of a replica on the same file system.
 const SYNC_BYTES: u64 = 16 << 20;
+/// The free space is looked up once for this many bytes.
+const LOOKUP_BYTES: u64 = 1 << 20;
 
 /// The receiver of a backup.
 pub trait Output: Write {
@@ -65,6 +68,25 @@ impl BackupFile {
             .map_err(|error| format!("cannot create {}: {error}", path.display()))?;
         Ok(Self { file, destination, bytes: 0, synced_bytes: 0 })
     }
+
+    /// A replica on the same file system would stop if the backup filled it.
+    fn check_space(&self, more: u64) -> io::Result<()> {
+        if self.bytes.div_ceil(LOOKUP_BYTES) == (self.bytes + more).div_ceil(LOOKUP_BYTES) {
+            return Ok(());
+        }
+        let Ok(system) = rustix::fs::fstatvfs(&self.file) else { return Ok(()) };
+        let [size, free] =
+            [system.f_blocks, system.f_bavail].map(|it| it.saturating_mul(system.f_frsize));
+        let reserve = RESERVE_BYTES.min(size / 4);
+        if free.saturating_sub(more) < reserve {
+            let text = format!(
+                "its file system is almost full, and {} MiB must stay free",
+                reserve.div_ceil(1 << 20)
+            );
+            return Err(io::Error::new(ErrorKind::StorageFull, text));
+        }
+        Ok(())
+    }
 }
 
 impl Output for BackupFile {
@@ -88,6 +110,7 @@ impl Write for BackupFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // A write beyond `ulimit -f` would kill the host with SIGXFSZ.
         RealFiles.check_length(self.bytes + bytes.len() as u64)?;
+        self.check_space(bytes.len() as u64)?;
         let count = self.file.write(bytes)?;
         self.bytes += count as u64;
         if self.bytes >= self.synced_bytes + SYNC_BYTES {

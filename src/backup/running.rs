@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
@@ -43,23 +43,18 @@ pub fn from_replica(
     copy(&mut source, commit, output)
 }
 
-/// One shard's part of the backup of a cluster, which ends where `epoch` opens.
+/// The part that a replica in memory adds to the backup of a cluster. It ends where `epoch` opens.
 ///
 /// The first call of `has_opened` allows the opening, which no snapshot may come after. It is
-/// repeated until it returns true. Meanwhile, entries in memory are set aside in `space`.
-pub fn from_replica_through(
+/// repeated until it returns true. Meanwhile, its entries are set aside in `space`.
+pub fn from_memory_through(
     replica: &dyn RunningReplica,
     epoch: u64,
     has_opened: &dyn Fn() -> Result<bool, String>,
     space: SpoolSpace,
     output: impl Write,
 ) -> Result<Summary, BackupError> {
-    let (before, data_dir) = (holdings(replica)?, replica.fetch("directory")?);
-    if !data_dir.is_empty() {
-        while !has_opened()? {}
-        let mut source = open_directory(replica, &data_dir, &holdings(replica)?)?;
-        return copy_through(&mut source, before.commit, Some(epoch), output);
-    }
+    let before = holdings(replica)?;
     if before.snapshot_index() < before.entries_after {
         replica.take_snapshot()?;
     }
@@ -145,8 +140,15 @@ fn prefetched<'a>(
         if settings.spill_bytes == 0 {
             return Err("raft.spill_bytes is 0; back up to a file instead".to_owned());
         }
-        source
-            .prefetch(required, (&spill_directory(settings.spill_dir.as_deref())?, &|_| Ok(())))?;
+        source.prefetch(required, (&scratch_directory(settings)?, &|_| Ok(())))?;
     }
     Ok(source)
+}
+
+/// Where a backup creates temporary files. If `raft.spill_dir` is missing, the first one restores it.
+pub fn scratch_directory(settings: &Settings) -> Result<PathBuf, String> {
+    match settings.spill_dir.as_deref() {
+        Some(directory) if !directory.exists() => Ok(directory.into()),
+        configured => spill_directory(configured),
+    }
 }

@@ -95,15 +95,6 @@ impl Drop for Destination {
     }
 }
 
-/// A private file that disappears when it is closed.
-pub fn scratch_file(directory: &Path) -> io::Result<File> {
-    create_unnamed(directory).or_else(|_| {
-        let path = partial_path(&directory.join(".mako-raft"));
-        let file = create_private(&path)?;
-        fs::remove_file(path).map(|()| file)
-    })
-}
-
 fn create_unnamed(directory: &Path) -> io::Result<File> {
     let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
     descriptors::open(|| Ok(rustix::fs::open(directory, flags, Mode::RUSR | Mode::WUSR)?.into()))

@@ -471,13 +471,18 @@ impl Shard {
     }
 
     /// Writes a backup for `mako-raft restore`, and returns the index of its last entry. It includes
-    /// everything applied here so far, and commits continue meanwhile. The file appears only when it
-    /// is complete and durable, and never replaces another.
+    /// everything that the shard had committed before this call, and commits continue meanwhile. The
+    /// file appears only when it is complete and durable, and never replaces another.
     ///
-    /// A replica in memory may have to take a snapshot first. `timeout` limits only that wait.
+    /// If no leader confirms the commit index within five seconds, the backup has what this replica
+    /// has. It then logs a warning, and does not count as the last backup.
+    ///
+    /// The replica may have to catch up first, and in memory to take a snapshot. `timeout` limits
+    /// only those waits.
     ///
     /// # Errors
-    /// [`Error::Refused`] if this replica is not a current member or cannot supply a complete backup,
+    /// [`Error::Refused`] if this replica is not a current member, cannot supply a complete backup in
+    /// time or needs the disk space that the backup holds,
     /// and [`Error::Io`] if the file exists or cannot be written.
     pub fn backup(&self, path: impl AsRef<Path>, timeout: Duration) -> Result<u64, Error> {
         let mut file = BackupFile::create(path.as_ref(), |_| ()).map_err(Error::Io)?;
@@ -495,7 +500,13 @@ impl Shard {
     fn write_backup(&self, output: &mut dyn Output, timeout: Duration) -> Result<u64, Error> {
         refuse_in_callback("a backup")?;
         let snapshot = || self.snapshot(timeout);
-        super::backup::local::write(&self.instance, &self.replica_status()?, &snapshot, output)
+        super::backup::local::write(
+            &self.instance,
+            &self.replica_status()?,
+            timeout,
+            &snapshot,
+            output,
+        )
     }
 
     /// Lets this replica continue alone after a majority is lost for good, and waits until it leads.

@@ -11,6 +11,7 @@ use mako_raft::shard::MemberChange;
 use mako_raft::{Error, Execution};
 
 use super::fixture::{shut_down_all, Replica};
+use super::golden::exchange;
 
 fn verify(bytes: &[u8]) -> Summary {
     let mut reader = Reader::new(bytes).unwrap();
@@ -23,6 +24,32 @@ fn alone(layout: &Layout, (key, value): (&str, &str)) -> Replica {
     let replica = Replica::start(&builder, Execution::AfterCommit);
     replica.wait_until_leading();
     replica
+}
+
+#[test]
+fn a_retained_backup_has_the_same_bytes_on_every_route_until_it_is_taken() {
+    for key in ["data_dir", "spill_dir"] {
+        let layout = Layout::new();
+        let replica = alone(&layout, (key, layout.directory.path().to_str().unwrap()));
+        let log = "0123456789".repeat(150_000);
+        replica.write(0, &log).unwrap();
+        replica.shard.snapshot(SOON).unwrap();
+        replica.write(0, &log).unwrap();
+        let post =
+            |path: &str| exchange(&layout.socket("a"), &format!("POST /backup/{path}"), "").1;
+        let number = |path: &str| u64::from_le_bytes(post(path).try_into().unwrap());
+        let backup = format!("retained/{}", number("retain"));
+        let length = eventually(|| Some(number(&backup)).filter(|&it| it > 0).ok_or("unprepared"));
+        let get = |request: &str| post(&format!("{backup}/{request}"));
+        let all = get("all");
+        assert_eq!(all.len() as u64, length);
+        assert!(verify(&all).entry_bytes() > 1 << 20);
+        for offset in [0, 1 << 20, 7, all.len() - 1, all.len()] {
+            assert!(get(&offset.to_string()) == all[offset..all.len().min(offset + (1 << 20))]);
+        }
+        assert!(get("all") == all && get("take") == all);
+        assert!(post(&backup).is_empty());
+    }
 }
 
 #[test]

@@ -220,9 +220,10 @@ pub unsafe extern "C" fn mako_raft_shard_check(
     })
 }
 
-/// Writes a backup for `mako-raft restore`, with everything applied here so far. The file appears only
+/// Writes a backup for `mako-raft restore`, with everything committed so far. The file appears only
 /// when it is complete and durable. `*index` is its last entry of the Raft log; `index` may be null.
-/// A replica in memory may have to take a snapshot first, and the timeout limits only that wait.
+/// The replica may have to catch up first, and in memory to take a snapshot. The timeout limits only
+/// those waits. Without a leader, the backup has what this replica has, and a warning is logged.
 ///
 /// Errors: MAKO_RAFT_ORDER if this replica is not a current member or cannot supply a complete backup,
 /// and inside a callback; MAKO_RAFT_IO if the file exists or cannot be written.

@@ -4,12 +4,13 @@
 
 use std::cell::RefCell;
 use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
 use rustix::process::{getrlimit, Resource};
 
-use super::Backups;
-use crate::backup::{self, BackupError, DirectorySource, Output, RunningReplica};
+use super::{ask, Backups};
+use crate::backup::{self, BackupError, DirectorySource, Freshness, Output, RunningReplica};
 use crate::ids::LogIndex;
 use crate::replica::output::Status;
 use crate::shard::{Error, Instance};
@@ -19,24 +20,28 @@ use crate::sys::descriptors;
 pub(in crate::shard) fn write(
     instance: &Instance,
     status: &Status,
+    timeout: Duration,
     snapshot: &dyn Fn() -> Result<u64, Error>,
     output: &mut dyn Output,
 ) -> Result<u64, Error> {
-    let configuration = instance.live.get();
-    let name = configuration.topology.name_of(configuration.topology.me);
-    backup::check_role(name, Some(status.role_kind)).map_err(Error::Refused)?;
     let replica = Local::new(instance, snapshot);
-    let summary = backup::from_replica(&replica, &configuration.settings, output).map_err(error)?;
+    let freshness = Freshness::wait(&|it| replica.fetch(it), timeout).map_err(Error::Refused)?;
+    if let Freshness::Behind(reason) = freshness {
+        return Err(Error::Refused(reason));
+    }
+    let summary =
+        backup::from_replica(&replica, &instance.live.get().settings, output).map_err(error)?;
+    freshness.check(&summary).map_err(Error::Refused)?;
     output.commit().map_err(|cause| error(cause.into()))?;
-    instance.last_backup.record();
+    match freshness.warning() {
+        Some(warning) => log::warn!("{warning}"),
+        None => instance.last_backup.record(),
+    }
     if status.cluster.is_some() {
         log::warn!(
             "backup: it will not match the backups of the other shards; back up a cluster with \
              mako-raft backup and the cluster file"
         );
-    }
-    if status.leader.is_none() {
-        log::warn!("backup: {name} knows no leader, so other replicas may have committed more");
     }
     Ok(summary.last.0)
 }
@@ -70,20 +75,26 @@ impl RunningReplica for Local<'_> {
     }
 
     fn open_directory(&self, path: &Path, required: LogIndex) -> Result<DirectorySource, String> {
-        check_descriptors(path, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))?;
+        check_descriptors(path)?;
+        let required =
+            required.max(ask(&self.instance.runtime, |it| it.backup_reach())?.unwrap_or_default());
         DirectorySource::open(path, Some(required), |text| log::warn!("backup: {text}"))
     }
 }
 
 /// A backup keeps every segment open, and a replica that cannot open its next one stops.
-fn check_descriptors(data_dir: &Path, limit: u64) -> Result<(), String> {
+pub(super) fn check_descriptors(data_dir: &Path) -> Result<(), String> {
+    check_limit(data_dir, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))
+}
+
+fn check_limit(data_dir: &Path, limit: u64) -> Result<(), String> {
     let entries = |path: &Path| descriptors::read_dir(path).into_iter().flatten().flatten();
     let needed = entries(data_dir).flat_map(|group| entries(&group.path())).count() as u64;
     let free = limit.saturating_sub(entries(Path::new("/proc/self/fd")).count() as u64);
     if needed > free / 2 {
         return Err(format!(
             "the backup would take {needed} of the {free} file descriptors that this process has \
-             left; raise ulimit -n, or use mako-raft backup"
+             left; raise ulimit -n, or run mako-raft backup on this machine"
         ));
     }
     Ok(())
@@ -100,7 +111,7 @@ mod tests {
         for number in 0..100 {
             std::fs::write(data_dir.path().join(format!("group-0/{number}")), "").unwrap();
         }
-        assert!(check_descriptors(data_dir.path(), 199).unwrap_err().contains("ulimit -n"));
-        assert_eq!(check_descriptors(data_dir.path(), 1 << 20), Ok(()));
+        assert!(check_limit(data_dir.path(), 199).unwrap_err().contains("ulimit -n"));
+        assert_eq!(check_limit(data_dir.path(), 1 << 20), Ok(()));
     }
 }

@@ -1,29 +1,36 @@
-//! Serves `mako-raft backup` over the control socket.
+//! Serves `mako-raft backup`.
 //!
-//! The command fetches one small piece per request, so a slow reader costs the replica no memory
-//! and holds up nothing. A session only keeps the snapshot's files open. A replica with a data
-//! directory names that instead, and the command reads it without involving the host's process.
-//!
+//! - `retained.rs`: the backups that the replica sends as a whole. Read this first
+//! - `job.rs`: prepares one of them; `spilled.rs` does that for a replica in memory
+//! - `transfer.rs`: keeps it until it has been sent
 //! - `local.rs`: the backup that a host takes of its own replica
-//! - `retained.rs`, `job.rs`: a backup that the replica writes itself, for a cluster or a remote operator
+//!
+//! This file has the requests with which a local command assembles the backup of a replica in memory.
+//! It fetches one small piece at a time, so a slow reader costs the replica no memory and no copy. A
+//! session only keeps the snapshot's files open.
 
 mod job;
 pub(super) mod local;
 pub(super) mod retained;
+mod spilled;
+mod transfer;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::os::unix::ffi::OsStrExt;
 use std::time::{Duration, Instant};
 
+use crate::backup::{self, Confirmation, CONFIRMATION_TIMEOUT, UNKNOWN_REQUEST};
 use crate::ids::{LogIndex, PartitionId};
+use crate::replica::Replica;
 use crate::runtime::Runtime;
+use crate::storage::lease::Lease;
 use crate::storage::snapshot::PartReader;
 use crate::types::backup::{encode_entries, Holdings};
 
 use super::{run_id, Instance};
 
 const SESSIONS_MAX: usize = 4;
-/// The session of a command that was killed ends after this time.
+/// The backup of a command that was killed or hangs is dropped after this time.
 const IDLE_MAX: Duration = Duration::from_secs(600);
 
 struct Session {
@@ -46,6 +53,8 @@ impl Backups {
     ///
     /// | path | answer |
     /// |---|---|
+    /// | `confirm` | a number (u64), and the replica asks the leader to confirm its commit index |
+    /// | `confirm/NUMBER` | the encoded [`Confirmation`] |
     /// | `holdings` | the encoded [`Holdings`] |
     /// | `directory` | the absolute path of the data directory, or nothing |
     /// | `timed` | one byte, which is 1 if the entries may need level 7 |
@@ -57,9 +66,14 @@ impl Backups {
     /// | `ID/end` | nothing |
     pub fn answer(&mut self, path: &str, instance: &Instance) -> Result<Vec<u8>, String> {
         let runtime = &instance.runtime;
-        let unknown = || "unknown backup request".to_owned();
+        let unknown = || UNKNOWN_REQUEST.to_owned();
         let number = |text: &str| text.parse::<u64>().map_err(|_| unknown());
         match *path.split('/').collect::<Vec<_>>() {
+            ["confirm"] => {
+                let timeout_ms = CONFIRMATION_TIMEOUT.as_millis() as u64;
+                Ok(ask(runtime, move |it| it.confirm_commit(timeout_ms))?.to_le_bytes().into())
+            }
+            ["confirm", request] => Ok(confirmation(instance, number(request)?)?.encode()),
             ["holdings"] => Ok(holdings(runtime)?.encode()),
             ["directory"] => Ok(runtime
                 .data_dir
@@ -132,18 +146,41 @@ impl Backups {
     }
 }
 
+fn ask<T: Send + 'static>(
+    runtime: &Runtime,
+    question: impl FnOnce(&mut Replica) -> T + Send + 'static,
+) -> Result<T, String> {
+    runtime.ask(question).map_err(|silence| silence.to_string())
+}
+
+/// Fails if the replica knows that it is outside the shard's history.
+fn confirmation(instance: &Instance, request: u64) -> Result<Confirmation, String> {
+    let topology = &instance.live.get().topology;
+    let name = topology.name_of(topology.me).to_owned();
+    ask(&instance.runtime, move |replica| {
+        let (status, commit) = (replica.status(), replica.confirmed_commit(request));
+        backup::check_member(&name, Some(status.role_kind), status.snapshot.conflict.is_some())?;
+        Ok(Confirmation {
+            lineage: replica.holdings().map_or(0, |it| it.lineage),
+            commit: commit.ok().flatten().unwrap_or_default(),
+            reach: replica.backup_reach().unwrap_or_default(),
+            obstacle: commit.err().map(|it| it.to_string()).unwrap_or_default(),
+        })
+    })?
+}
+
 fn holdings(runtime: &Runtime) -> Result<Holdings, String> {
     let holdings = runtime.holdings().map_err(|silence| silence.to_string())?;
     holdings.ok_or_else(|| "the replica is not a member of a shard yet".to_owned())
 }
 
 fn open(runtime: &Runtime) -> Result<(Holdings, BTreeMap<PartitionId, PartReader>), String> {
-    let (holdings, mut parts) = (holdings(runtime)?, BTreeMap::new());
+    let (holdings, mut parts, lease) = (holdings(runtime)?, BTreeMap::new(), Lease::default());
     if let Some(manifest) = &holdings.snapshot {
         let (id, store) = (manifest.id(), runtime.snapshot_store().ok_or("it is shutting down")?);
         for partition in manifest.partitions() {
-            let reader = store.reader(id, partition);
-            parts.extend(reader.map_err(|error| error.to_string())?.map(|it| (partition, it)));
+            let reader = store.reader(id, partition).map_err(|error| error.to_string())?;
+            parts.extend(reader.map(|it| (partition, it.leased(&lease))));
         }
     }
     Ok((holdings, parts))

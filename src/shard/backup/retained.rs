@@ -1,19 +1,20 @@
-//! A backup that the replica writes to a temporary file, and keeps until `mako-raft backup` has
-//! fetched it, because compaction would soon remove its sources. It is this shard's part of the backup
-//! of a cluster, or the backup of a single shard for an operator on another machine.
+//! The backups that the replica keeps until `mako-raft backup` has fetched them. Each is this shard's
+//! part of the backup of a cluster, or the backup of a single shard.
 
-use std::fs::File;
-use std::io::{self, Read};
-use std::os::unix::fs::FileExt;
+use std::collections::BTreeMap;
+use std::io::Read;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+pub(in crate::shard) use super::job::Goal;
 use super::job::Job;
+use super::{local, IDLE_MAX, SESSIONS_MAX};
+use crate::backup::UNKNOWN_REQUEST;
 use crate::shard::{run_id, Instance};
 
+/// The operator may have to fetch the parts of a cluster from one machine after another.
 const RETENTION: Duration = Duration::from_secs(3_600);
-const PIECE_BYTES: u64 = 1 << 20;
 
 pub(in crate::shard) enum Answer {
     Data(Vec<u8>),
@@ -21,28 +22,30 @@ pub(in crate::shard) enum Answer {
     Stream(u64, Box<dyn Read + Send>),
 }
 
-/// The last such backup.
 #[derive(Default)]
 pub(in crate::shard) struct Retained {
-    /// In a cluster, it is the epoch.
-    number: u64,
-    job: Option<(Arc<Job>, JoinHandle<()>)>,
+    /// By number, which in a cluster is the epoch. One that has ended stays for a while, without its
+    /// files, so that the command can ask why.
+    jobs: BTreeMap<u64, (Arc<Job>, JoinHandle<()>)>,
+    /// The last cluster epoch for which a job was started.
+    epoch: u64,
 }
 
 impl Retained {
-    /// Begins the backup that the cluster has asked for, and drops an expired one. Call it regularly.
+    /// Begins the backup that the cluster has asked for, and drops expired ones. Call it regularly.
     pub fn poll(&mut self, instance: &Arc<Instance>) {
-        let ended_at = self.job.as_ref().and_then(|(job, _)| job.ended_at());
-        if ended_at.is_some_and(|at| at.elapsed() >= RETENTION) {
-            self.discard();
-        }
-        if self.job.as_ref().is_some_and(|(job, _)| job.is_displaced()) {
-            log::warn!(
-                "dropping a backup that was not fetched, because the backlog needs its space; \
-                 raise raft.spill_bytes"
-            );
-            self.discard();
-        }
+        let limit = if instance.cluster.is_some() { RETENTION } else { IDLE_MAX };
+        self.jobs.retain(|_, (job, thread)| {
+            job.check_space();
+            let (transfer, minutes) = (job.transfer(), limit.as_secs() / 60);
+            if transfer.idle_time() < limit {
+                return true;
+            }
+            let is_forgotten = transfer.has_ended() && thread.is_finished();
+            transfer
+                .fail(&format!("the backup was dropped after {minutes} minutes without a read"));
+            !is_forgotten
+        });
         self.follow_cluster(instance);
     }
 
@@ -52,100 +55,91 @@ impl Retained {
             instance.last_backup.record();
         }
         let epoch = cluster.backup_epoch();
-        if epoch != 0 && epoch != self.number {
-            if let Err(cause) = self.begin(epoch, Job::new(instance.clone(), Some(epoch))) {
-                log::warn!("backup: {cause}; trying again");
+        if epoch != 0 && epoch != self.epoch {
+            match self.begin(epoch, instance, Goal::Opening(epoch)) {
+                Ok(()) => self.epoch = epoch,
+                Err(cause) => log::warn!("backup: {cause}; trying again"),
             }
         }
     }
 
     /// Begins the backup of a single shard, and answers with its number.
-    pub fn begin_alone(&mut self, instance: &Arc<Instance>) -> Result<Answer, String> {
+    pub fn begin_alone(&mut self, instance: &Arc<Instance>, goal: Goal) -> Result<Answer, String> {
         if instance.cluster.is_some() {
             return Err("it belongs to a cluster; give the cluster file".to_owned());
         }
-        self.begin(run_id::random(), Job::new(instance.clone(), None))?;
-        Ok(Answer::Data(self.number.to_le_bytes().into()))
+        // After a refusal at this point, a local command opens the files itself.
+        instance.runtime.data_dir.as_deref().map_or(Ok(()), local::check_descriptors)?;
+        let number = run_id::random();
+        self.begin(number, instance, goal)?;
+        Ok(Answer::Data(number.to_le_bytes().into()))
     }
 
-    fn begin(&mut self, number: u64, job: Job) -> Result<(), String> {
-        self.discard();
-        let job = Arc::new(job);
+    fn begin(&mut self, number: u64, instance: &Arc<Instance>, goal: Goal) -> Result<(), String> {
+        // One copy may take all of `raft.spill_bytes`.
+        let is_exclusive = instance.cluster.is_some() || instance.runtime.data_dir.is_none();
+        let transfers = self.jobs.values().map(|(job, _)| job.transfer());
+        let mut active: Vec<_> = transfers.filter(|it| !it.has_ended()).collect();
+        active.sort_by_cached_key(|it| it.idle_time());
+        for transfer in active.iter().skip(if is_exclusive { 0 } else { SESSIONS_MAX - 1 }) {
+            transfer.fail("a newer backup has replaced this one");
+        }
+        let job = Arc::new(Job::new(instance.clone(), goal));
         let own = job.clone();
         let thread = thread::Builder::new().name("mako-raft-keep".into()).spawn(move || own.run());
         let thread = thread.map_err(|error| format!("cannot start a thread: {error}"))?;
-        (self.number, self.job) = (number, Some((job, thread)));
+        self.jobs.insert(number, (job, thread));
         Ok(())
     }
 
     /// Answers the request with this path below `/cluster/backup/` or `/backup/retained/`. The answer
-    /// is empty if it has no such backup.
+    /// is empty if it has no such backup, and a refusal if that has failed.
     ///
     /// | path | answer |
     /// |---|---|
-    /// | `NUMBER` | its length (u64), which is 0 until it is written |
+    /// | `NUMBER` | its length (u64), which is 0 until it is prepared |
     /// | `NUMBER/OFFSET` | a piece of it |
     /// | `NUMBER/all` | all of it |
+    /// | `NUMBER/take` | all of it, and each file is released once it has been sent |
     /// | `NUMBER/end`, `NUMBER/cancel` | nothing, and it is dropped. Release 0.4.0 takes `end` for a success |
     /// | `NUMBER/done` | nothing, and every shard notes that the whole backup is stored |
     pub fn answer(&mut self, path: &str, instance: &Arc<Instance>) -> Result<Answer, String> {
         self.follow_cluster(instance);
-        let parse = |text: &str| text.parse::<u64>().map_err(|_| "unknown backup request");
+        let parse = |text: &str| text.parse::<u64>().map_err(|_| UNKNOWN_REQUEST);
         let (number, request) = path.split_once('/').unwrap_or((path, ""));
-        let is_known = parse(number)? == self.number;
-        match (request, self.job.as_ref().filter(|_| is_known)) {
-            // In a cluster, the command may reach only replicas that have written no part.
-            ("done", _) if is_known || instance.cluster.is_some() => {
+        let job = self.jobs.get(&parse(number)?).map(|(job, _)| job);
+        match (request, job.map(|job| job.transfer())) {
+            // In a cluster, the command may reach only replicas that have no part.
+            ("done", _) if job.map_or(instance.cluster.is_some(), |it| !it.is_unconfirmed()) => {
                 instance.last_backup.record();
                 if let Some(cluster) = &instance.cluster {
                     cluster.announce_backup();
                 }
             }
-            (_, None) => {}
-            ("end" | "cancel", _) => self.discard(),
-            ("", Some((job, _))) => {
-                let length = job.result()?.map_or(0, |(_, length)| length);
-                return Ok(Answer::Data(length.to_le_bytes().into()));
-            }
-            (_, Some((job, _))) => {
-                let (file, length) = job.result()?.ok_or("it is not written yet")?;
-                if request == "all" {
-                    return Ok(Answer::Stream(length, Box::new(Cursor { file, offset: 0 })));
+            ("done", _) | (_, None) => {}
+            ("end" | "cancel", Some(transfer)) => transfer.end(),
+            (_, Some(transfer)) => {
+                if let Some(length) = transfer.length()? {
+                    return Ok(match request {
+                        "" => Answer::Data(length.to_le_bytes().into()),
+                        "all" | "take" => {
+                            Answer::Stream(length, Box::new(transfer.body(request == "take")?))
+                        }
+                        offset => Answer::Data(transfer.piece(parse(offset)?)?),
+                    });
                 }
-                let mut piece = Vec::with_capacity(PIECE_BYTES as usize);
-                let read = Cursor { file, offset: parse(request)? }
-                    .take(PIECE_BYTES)
-                    .read_to_end(&mut piece);
-                read.map_err(|error| format!("cannot read a temporary file: {error}"))?;
-                return Ok(Answer::Data(piece));
             }
         }
         Ok(Answer::Data(Vec::new()))
-    }
-
-    fn discard(&mut self) {
-        if let Some((job, thread)) = self.job.take() {
-            job.cancel();
-            // A panic has been logged.
-            let _ = thread.join();
-        }
     }
 }
 
 impl Drop for Retained {
     fn drop(&mut self) {
-        self.discard();
-    }
-}
-
-/// Several clients may read the file at once.
-struct Cursor {
-    file: Arc<File>,
-    offset: u64,
-}
-
-impl Read for Cursor {
-    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        self.file.read_at(bytes, self.offset).inspect(|&count| self.offset += count as u64)
+        for (job, thread) in std::mem::take(&mut self.jobs).into_values() {
+            job.transfer().end();
+            // A panic has been logged.
+            let _ = thread.join();
+        }
     }
 }

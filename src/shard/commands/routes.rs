@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::config::description;
 use crate::replica::Replica;
+use crate::shard::backup::retained::Goal;
 use crate::shard::backup::Backups;
 use crate::shard::Instance;
 
@@ -40,6 +41,8 @@ const BEGIN_CLUSTER_BACKUP: &str = "/cluster/backup";
 const CLUSTER_BACKUP: &str = "/cluster/backup/";
 /// Makes a single shard retain a backup in the same way, and answers with its number.
 const RETAIN_BACKUP: &str = "/backup/retain";
+/// The same without the wait for a confirmed commit index.
+const PREPARE_BACKUP: &str = "/backup/prepare";
 /// The requests for that backup.
 const RETAINED_BACKUP: &str = "/backup/retained/";
 /// The id of no site.
@@ -58,8 +61,9 @@ pub(in crate::shard) fn execute(
     instance: &Arc<Instance>,
     backups: &mut Backups,
 ) -> Reply {
-    if path == RETAIN_BACKUP {
-        return backups.retained.begin_alone(instance).into();
+    if path == RETAIN_BACKUP || path == PREPARE_BACKUP {
+        let goal = if path == RETAIN_BACKUP { Goal::Confirmed } else { Goal::Present };
+        return backups.retained.begin_alone(instance, goal).into();
     }
     if let Some(request) = path.strip_prefix(CLUSTER_BACKUP).or(path.strip_prefix(RETAINED_BACKUP))
     {

@@ -305,7 +305,7 @@ pub struct Backup {
         required_unless_present = "data_dir"
     )]
     pub files: Vec<String>,
-    /// The replica to back up; by default, the first that runs on this machine
+    /// The replica to back up, which first catches up; by default, one that is up to date
     #[arg(short = 'P', long, value_name = "PROCESS")]
     pub process: Option<String>,
     /// Reads this data directory instead of contacting a replica
@@ -317,8 +317,8 @@ pub struct Backup {
     /// Continues the backup of a cluster that has printed this epoch on another machine
     #[arg(long, value_name = "NUMBER", conflicts_with = "data_dir")]
     pub epoch: Option<u64>,
-    /// How long to wait for the snapshot of a replica in memory, and for the backups that replicas
-    /// write for a cluster or with --operator, in seconds
+    /// How long to wait for a replica to catch up, to take a snapshot if it is in memory, and to
+    /// prepare a backup for a cluster or an operator, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
     pub timeout: Duration,
 }

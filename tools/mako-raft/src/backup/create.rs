@@ -5,11 +5,15 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mako_raft::backup::{self, DirectorySource, Output as _, RunningReplica, Source};
-use mako_raft::helper::status::{human_age, human_size};
+use mako_raft::backup::{
+    self, DirectorySource, Freshness, Output as _, RunningReplica, Source, Summary,
+};
+use mako_raft::helper::status::human_age;
 use mako_raft::ids::LogIndex;
+use mako_raft::storage::lease;
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 
+use super::sources::Sources;
 use super::streams::{is_standard, Output, Progress};
 use super::{describe, Retained};
 use crate::arguments::{Backup, Shard};
@@ -19,6 +23,9 @@ use crate::Unfinished;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// A stored backup, and further lines about it.
+type Stored = (Summary, Freshness, String);
+
 pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
     if let Some(cluster) = Cluster::named_by(&arguments.files)? {
         return cluster::backup::run(&cluster, arguments);
@@ -27,13 +34,16 @@ pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
         return Err(Unfinished::Arguments("--epoch needs a cluster file".to_owned()));
     }
     let mut output = Output::create(&arguments.output, Progress::shared("backing up", None))?;
-    let (description, note) = match &arguments.data_dir {
+    let (summary, freshness, note) = match &arguments.data_dir {
         Some(data_dir) => from_directory(data_dir, &mut output)?,
         None => from_replica(arguments, &mut output)?,
     };
     // This erases the progress line.
     drop(output);
-    let text = format!("Wrote a {description}.\n{note}");
+    if let Some(warning) = freshness.warning() {
+        crate::complain(&format!("warning: {warning}"));
+    }
+    let text = format!("Wrote a {}.\n{note}", describe(&summary));
     if is_standard(&arguments.output) {
         // The backup is complete whether or not anyone reads this.
         let _ = std::io::stderr().write_all(text.as_bytes());
@@ -42,7 +52,7 @@ pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
     Ok(text)
 }
 
-fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(String, String), Unfinished> {
+fn from_directory(data_dir: &Path, output: &mut Output) -> Result<Stored, Unfinished> {
     let mut source = open_directory(data_dir, None)?;
     let mut note = match source.undecided_entries() {
         0 => String::new(),
@@ -58,7 +68,8 @@ fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(String, Strin
     }
     let required = source.holdings().commit;
     let summary = backup::copy(&mut source, required, &mut *output).map_err(String::from)?;
-    commit(output).map(|()| (describe(&summary), note))
+    commit(output)?;
+    Ok((summary, Freshness::Unconfirmed("-r does not ask the shard".to_owned()), note))
 }
 
 fn commit(output: &mut Output) -> Result<(), Unfinished> {
@@ -69,77 +80,92 @@ fn open_directory(path: &Path, required: Option<LogIndex>) -> Result<DirectorySo
     // Every segment stays open. If this fails, the error names the file that was one too many.
     let limit = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+    // A running replica cannot close this process's files when it needs their space.
+    let directory = path.to_owned();
+    std::thread::spawn(move || loop {
+        lease::free_up(&directory, lease::RESERVE_BYTES);
+        std::thread::sleep(POLL_INTERVAL);
+    });
     DirectorySource::open(path, required, |text| crate::complain(&format!("warning: {text}")))
 }
 
-fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(String, String), Unfinished> {
-    let replicas = &Replicas::of(&Shard { files: arguments.files.clone() })?;
-    let target = &find_member(replicas, arguments.process.as_deref())?;
-    let name = target.name();
-    if target.status().cluster.is_some() {
-        return Err(Unfinished::Arguments(format!(
-            "{name} belongs to a cluster, and a backup of one shard would not match the others; give \
-             the cluster file"
-        )));
-    }
-    let description = if target.socket().is_remote() {
-        download(target, arguments.timeout, output).map_err(|cause| format!("{name}: {cause}"))?
-    } else {
-        let local = Local { replicas, target, timeout: arguments.timeout };
-        let summary = backup::from_replica(&local, &replicas.configuration.settings, output)
-            .map_err(|cause| format!("{name}: {}", String::from(cause)))?;
-        commit(output)?;
-        // This is only for the status, and an earlier release refuses it.
-        let _ = local.fetch("done");
-        describe(&summary)
-    };
-    let note = match target.has_leader() {
-        true => String::new(),
-        false => format!("{name} knows no leader, so other replicas may have committed more.\n"),
-    };
-    Ok((description, note))
-}
-
-/// The data directory is on another machine, so the replica writes the backup itself.
-fn download(target: &Target, timeout: Duration, output: &mut Output) -> Result<String, String> {
-    let (backup, deadline) = (Retained::begin(target.socket())?, Instant::now() + timeout);
-    let mut fetch = || loop {
-        match backup.known_length()? {
-            0 if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
-            0 => return Err("the backup was not written in time; raise --timeout".to_owned()),
-            length => {
-                output.set_length(length);
-                return backup.copy(length, output, "the backup").map(|()| length);
+fn from_replica(arguments: &Backup, output: &mut Output) -> Result<Stored, Unfinished> {
+    let (replicas, timeout) =
+        (&Replicas::of(&Shard { files: arguments.files.clone() })?, arguments.timeout);
+    let mut sources = Sources::find(replicas, arguments.process.as_deref())?;
+    loop {
+        let (target, freshness) = sources.take(timeout);
+        let (replica, name) = (Replica { replicas, target: &target, timeout }, target.name());
+        let cause = match freshness {
+            Ok(Freshness::Behind(cause)) => {
+                return Err(Unfinished::NotYet(format!("{name}: {cause}")))
             }
+            Ok(freshness) => {
+                match replica.copy(output).and_then(|it| freshness.check(&it).map(|()| it)) {
+                    Ok(summary) => {
+                        commit(output)?;
+                        if freshness.warning().is_none() {
+                            // If this fails, the status shows an older backup.
+                            let _ = replica.fetch("done");
+                        }
+                        return Ok((summary, freshness, format!("It was taken from {name}.\n")));
+                    }
+                    Err(cause) => cause,
+                }
+            }
+            Err(cause) => cause,
+        };
+        if sources.is_empty() || !output.reset() {
+            return Err(format!("{name}: {cause}").into());
         }
-    };
-    let length = fetch().inspect_err(|_| backup.cancel())?;
-    backup.release();
-    backup.confirm();
-    Ok(format!("backup of {}, with {}", target.name(), human_size(length)))
+        crate::complain(&format!("trying another replica than {name}: {cause}"));
+    }
 }
 
-/// The named replica, or else any current member on this machine.
-fn find_member(replicas: &Replicas, name: Option<&str>) -> Result<Target, Unfinished> {
-    let check = |target: &Target| backup::check_role(target.name(), target.role());
-    let target = Target::find(replicas, name)?;
-    let Err(refusal) = check(&target) else { return Ok(target) };
-    let candidates = if name.or(replicas.origin()).is_none() { replicas.processes() } else { &[] };
-    candidates
-        .iter()
-        .filter_map(|process| Target::find(replicas, Some(&process.name)).ok())
-        .find(|other| check(other).is_ok())
-        .ok_or(refusal.into())
-}
-
-/// A replica behind its control socket.
-struct Local<'a> {
+/// The source of one attempt.
+struct Replica<'a> {
     replicas: &'a Replicas,
     target: &'a Target,
     timeout: Duration,
 }
 
-impl RunningReplica for Local<'_> {
+impl Replica<'_> {
+    fn copy(&self, output: &mut Output) -> Result<Summary, String> {
+        let socket = self.target.socket();
+        let retained = if socket.is_remote() {
+            Some(Retained::begin(socket)?)
+        } else if self.fetch("directory")?.is_empty() {
+            None
+        } else {
+            // An earlier release refuses, and so does a replica that is short of descriptors.
+            Retained::begin(socket).ok()
+        };
+        let Some(retained) = retained else {
+            return Ok(backup::from_replica(self, &self.replicas.configuration.settings, output)?);
+        };
+        let result = self.download(&retained, output);
+        retained.cancel();
+        result
+    }
+
+    fn download(&self, backup: &Retained, output: &mut Output) -> Result<Summary, String> {
+        // Reading a long Raft log takes time, but a local replica waits for nothing else.
+        let (deadline, is_local) =
+            (Instant::now() + self.timeout, !self.target.socket().is_remote());
+        loop {
+            match backup.known_length()? {
+                0 if is_local || Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
+                0 => return Err("the backup was not prepared in time; raise --timeout".to_owned()),
+                length => {
+                    output.set_length(length);
+                    return backup.copy(length, false, output, "the backup");
+                }
+            }
+        }
+    }
+}
+
+impl RunningReplica for Replica<'_> {
     fn fetch(&self, request: &str) -> Result<Bytes, String> {
         self.target.fetch(&format!("/backup/{request}"))
     }

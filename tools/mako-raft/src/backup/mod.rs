@@ -1,8 +1,9 @@
 //! `mako-raft backup` and `restore`. The format and the sources are in [`mako_raft::backup`].
 //!
-//! - `create.rs`: finds the replica or the directory to back up
+//! - `create.rs`: backs up a replica or a directory
+//! - `sources.rs`: chooses the replica
 //! - `restore.rs`: from a backup to the data directory of a new shard's first replica
-//! - `retained.rs`: fetches a backup that a replica has written itself
+//! - `retained.rs`: fetches a backup that a replica sends itself
 //! - `set.rs`: the directory with the backup of a cluster
 //! - `streams.rs`: files, standard input and output, and the progress line
 
@@ -10,6 +11,7 @@ mod create;
 mod restore;
 mod retained;
 mod set;
+mod sources;
 mod streams;
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
-//! A backup that a replica writes to a temporary file, and keeps until this command has fetched it.
+//! A backup that a replica prepares, and keeps until this command has fetched it.
 
-use std::io::{Read as _, Write as _};
+use std::io::{self, Read, Write as _};
 
 use bytes::{Buf as _, Bytes};
-use mako_raft::backup::Output as _;
+use mako_raft::backup::{Reader, Summary};
 
 use super::streams::Output;
 use crate::ask::{self, Socket};
@@ -23,39 +23,51 @@ impl<'a> Retained<'a> {
 
     /// Begins the backup of a single shard.
     pub fn begin(socket: &'a Socket) -> Result<Self, String> {
-        let number = ask::fetch(socket, "/backup/retain")?.try_get_u64_le();
+        let answer = match ask::fetch(socket, "/backup/prepare") {
+            // Release 0.5.0 writes a copy, which only a remote command needs.
+            Err(_) if socket.is_remote() => ask::fetch(socket, "/backup/retain"),
+            answer => answer,
+        };
+        let number = answer?.try_get_u64_le();
         let number = number.map_err(|error| error.to_string())?;
         Ok(Self { socket, route: format!("/backup/retained/{number}") })
     }
 
-    /// `None` if the replica has no such backup, and 0 until it is written.
+    /// `None` if the replica has no such backup, and 0 until it is prepared.
     pub fn length(&self) -> Result<Option<u64>, String> {
         Ok(ask::fetch(self.socket, &self.route)?.try_get_u64_le().ok())
     }
 
-    /// Copies and commits it. A request for each piece would be slow over a network, but release
-    /// 0.4.0 knows no other way.
-    pub fn copy(&self, length: u64, output: &mut Output, name: &str) -> Result<(), String> {
-        let unwritable = |error| format!("cannot write {name}: {error}");
-        let open = || ask::download(self.socket, &format!("{}/all", self.route));
-        let (mut stream, mut offset) = (self.socket.is_remote().then(open).transpose()?, 0);
-        while offset < length {
-            let piece = match &mut stream {
-                Some(stream) => {
-                    let mut piece = Vec::new();
-                    let read = stream.take((length - offset).min(1 << 20)).read_to_end(&mut piece);
-                    read.map_err(|error| format!("the transfer has failed: {error}"))?;
-                    Bytes::from(piece)
-                }
-                None => ask::fetch(self.socket, &format!("{}/{offset}", self.route))?,
+    /// Copies and verifies it. Unless the command `may_repeat` that, the replica releases each file
+    /// that it has sent.
+    pub fn copy(
+        &self,
+        length: u64,
+        may_repeat: bool,
+        output: &mut Output,
+        name: &str,
+    ) -> Result<Summary, String> {
+        // Release 0.5.0 lacks the first request, and 0.4.0 both.
+        let download =
+            |request| ask::download(self.socket, &format!("{}/{request}", self.route)).ok();
+        let input: Box<dyn Read> =
+            match ["take", "all"].into_iter().skip(may_repeat.into()).find_map(download) {
+                Some(stream) => Box::new(stream),
+                None => Box::new(Pieces { backup: self, offset: 0, unread: Bytes::new() }),
             };
-            if piece.is_empty() {
-                return Err(GONE.to_owned());
+        let mut tee = Tee { input: input.take(length), output, failure: None };
+        let verified = Reader::new(&mut tee).and_then(|mut reader| {
+            while reader.next_item()?.is_some() {}
+            Ok(reader.summary().clone())
+        });
+        verified.map_err(|damage| match tee.failure {
+            Some(Failure::Output(error)) => format!("cannot write {name}: {error}"),
+            // The replica knows the cause, if it still runs.
+            Some(Failure::Input(cause)) => {
+                format!("the transfer has failed: {}", self.length().err().unwrap_or(cause))
             }
-            output.write_all(&piece).map_err(unwritable)?;
-            offset += piece.len() as u64;
-        }
-        output.commit().map_err(unwritable)
+            None => damage,
+        })
     }
 
     /// Like [`Self::length`], for a backup that the replica must have.
@@ -80,5 +92,54 @@ impl<'a> Retained<'a> {
     /// After a failure the backup expires, or the status shows an older one.
     fn notify(&self, request: &str) {
         let _ = ask::fetch(self.socket, &format!("{}/{request}", self.route));
+    }
+}
+
+/// Makes a request for each piece.
+struct Pieces<'a> {
+    backup: &'a Retained<'a>,
+    offset: u64,
+    unread: Bytes,
+}
+
+impl Read for Pieces<'_> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        if self.unread.is_empty() {
+            let path = format!("{}/{}", self.backup.route, self.offset);
+            self.unread = ask::fetch(self.backup.socket, &path).map_err(io::Error::other)?;
+            self.offset += self.unread.len() as u64;
+        }
+        (&mut self.unread).reader().read(bytes)
+    }
+}
+
+enum Failure {
+    Input(String),
+    Output(io::Error),
+}
+
+/// Writes everything that is read, and remembers which end has failed.
+struct Tee<'a, R> {
+    input: io::Take<R>,
+    output: &'a mut Output,
+    failure: Option<Failure>,
+}
+
+impl<R: Read> Read for Tee<'_, R> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let copied = match self.input.read(bytes) {
+            Ok(0) if self.input.limit() > 0 => {
+                Err(Failure::Input("the connection was closed".to_owned()))
+            }
+            Ok(count) => {
+                self.output.write_all(&bytes[..count]).map(|()| count).map_err(Failure::Output)
+            }
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Err(error),
+            Err(error) => Err(Failure::Input(error.to_string())),
+        };
+        copied.map_err(|failure| {
+            self.failure = Some(failure);
+            io::ErrorKind::Other.into()
+        })
     }
 }

@@ -97,6 +97,7 @@ impl Read for Input {
 pub struct Output {
     inner: Box<dyn backup::Output>,
     progress: Arc<Mutex<Progress>>,
+    has_failed: bool,
 }
 
 impl Output {
@@ -109,7 +110,13 @@ impl Output {
             let failed = |error| format!("cannot use standard output: {error}");
             Box::new(Stream(File::from(io::stdout().as_fd().try_clone_to_owned().map_err(failed)?)))
         };
-        Ok(Self { inner, progress })
+        Ok(Self { inner, progress, has_failed: false })
+    }
+
+    /// Prepares it for another source. Returns false if it has failed, or bytes have reached a pipe.
+    pub fn reset(&mut self) -> bool {
+        let is_empty = self.progress().bytes == 0;
+        !self.has_failed && (is_empty || backup::Output::restart(self).is_ok())
     }
 
     pub fn set_length(&self, bytes: u64) {
@@ -138,7 +145,9 @@ impl backup::Output for Output {
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.inner.write(bytes).inspect(|count| self.progress().add(*count))
+        let written = self.inner.write(bytes);
+        self.has_failed = written.is_err();
+        written.inspect(|count| self.progress().add(*count))
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,11 +1,12 @@
 //! A backup of a cluster: one file for each shard, and all of them end where one epoch opens.
 //!
-//! Each shard's leader writes its part and retains it. This command begins that, fetches the parts
+//! Each shard's leader prepares its part and retains it. This command begins that, fetches the parts
 //! that it can reach, and writes the manifest once the directory has them all.
 
 use std::time::Instant;
 
 use bytes::Buf as _;
+use mako_raft::backup::Output as _;
 use mako_raft::types::cluster::Place;
 
 use super::{in_parallel, worst, Cluster, POLL_INTERVAL};
@@ -127,8 +128,8 @@ fn find_part(sockets: &[Socket], epoch: u64, deadline: Instant) -> Result<Found<
     }
 }
 
-/// A replica drops its part only once the file is stored and has been read again. Unless the backup
-/// `is_new`, an earlier run of the command may have stored other parts.
+/// Unless the backup `is_new`, an earlier run of the command may have stored other parts. This run can
+/// then be repeated too, so a replica drops its part only once the file has been stored and read again.
 fn store_parts(
     set: &BackupSet,
     found: &[Found],
@@ -138,7 +139,9 @@ fn store_parts(
     let copied = in_parallel(found, |number, found| {
         let (Some((part, length)), path) = (found, set.part_path(number)) else { return Ok(()) };
         let mut output = Output::create(&path, progress.clone())?;
-        part.copy(*length, &mut output, &path.display().to_string())
+        let name = path.display().to_string();
+        part.copy(*length, !is_new, &mut output, &name)?;
+        output.commit().map_err(|error| format!("cannot write {name}: {error}"))
     });
     drop(progress);
     let read = |(number, found): (usize, &Found)| match found {

@@ -55,6 +55,19 @@ fn a_backup_into_a_directory_that_cannot_be_listed_succeeds() {
     shard.expect(0, &["log", "verify", &backup], "intact");
 }
 
+#[test]
+fn without_a_majority_a_backup_warns_and_does_not_count() {
+    replicas::be_one_if_told();
+    let shard = Shard::new();
+    let [_leader, followers @ ..] = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["status"], &["localhost  leader"]);
+    drop(followers);
+    let backup = shard.argument("backup");
+    shard.once(0, &["backup", "-o", &backup], &["warning: cannot confirm", "no leader"]);
+    shard.expect(0, &["log", "verify", &backup], "intact");
+    assert!(!shard.path("localhost/LAST_BACKUP").exists());
+}
+
 /// Returns when `removed` has saved the member table that completes its removal.
 fn shard_without(removed: &str) -> (Shard, [Replica; 3]) {
     replicas::be_one_if_told();

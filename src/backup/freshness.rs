@@ -1,0 +1,155 @@
+//! Whether a backup is *current*: it has the entries through a commit index that a quorum confirmed
+//! after the backup was requested.
+
+use std::time::{Duration, Instant};
+
+use bytes::{Buf as _, Bytes};
+
+use super::format::Summary;
+use super::memory::Fetch;
+use crate::ids::LogIndex;
+
+/// Long enough for an election. After it, the backup proceeds with a warning.
+pub const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// How every release answers a request that it does not have.
+pub const UNKNOWN_REQUEST: &str = "unknown backup request";
+
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// A replica's answer while a backup waits for it.
+pub struct Confirmation {
+    pub lineage: u64,
+    /// The commit index that a quorum has confirmed, or 0.
+    pub commit: LogIndex,
+    /// The last entry that a backup would include, or 0.
+    pub reach: LogIndex,
+    /// Why the replica cannot ask the leader, or nothing.
+    pub obstacle: String,
+}
+
+impl Confirmation {
+    /// `lineage u64 | commit u64 | reach u64 | obstacle`
+    pub fn encode(&self) -> Vec<u8> {
+        let numbers = [self.lineage, self.commit.0, self.reach.0].map(u64::to_le_bytes);
+        [numbers.as_flattened(), self.obstacle.as_bytes()].concat()
+    }
+
+    fn decode(mut bytes: Bytes) -> Result<Self, String> {
+        Ok(Self {
+            lineage: number(&mut bytes)?,
+            commit: LogIndex(number(&mut bytes)?),
+            reach: LogIndex(number(&mut bytes)?),
+            obstacle: String::from_utf8_lossy(&bytes).replace(char::is_control, " "),
+        })
+    }
+}
+
+fn number(bytes: &mut Bytes) -> Result<u64, String> {
+    bytes.try_get_u64_le().map_err(|_| "the replica's answer is too short".to_owned())
+}
+
+/// What a backup of a replica would be if it began now.
+#[derive(Debug, PartialEq)]
+pub enum Freshness {
+    /// The replica has the entries of this lineage through the confirmed commit index.
+    Current(u64, LogIndex),
+    /// It is known to lack committed entries, as the text says.
+    Behind(String),
+    /// No commit index was confirmed, for this reason.
+    Unconfirmed(String),
+}
+
+impl Freshness {
+    /// Has a commit index confirmed, and waits for the replica to reach it. `timeout` counts as at
+    /// least [`CONFIRMATION_TIMEOUT`].
+    pub fn wait(fetch: Fetch, timeout: Duration) -> Result<Self, String> {
+        let request = match fetch("confirm") {
+            Err(refusal) if refusal == UNKNOWN_REQUEST => {
+                return Ok(Self::Unconfirmed("the replica runs an earlier release".to_owned()));
+            }
+            answer => format!("confirm/{}", number(&mut answer?)?),
+        };
+        let (began, mut target) = (Instant::now(), None);
+        loop {
+            let waited = began.elapsed();
+            let Confirmation { lineage, commit, reach, obstacle } =
+                Confirmation::decode(fetch(&request)?)?;
+            // The first answer counts, because other backups move the index on.
+            target = target.or((commit.0 > 0).then_some((lineage, commit)));
+            match target {
+                _ if !obstacle.is_empty() => return Ok(Self::Unconfirmed(obstacle)),
+                Some((lineage, commit)) if reach >= commit => {
+                    return Ok(Self::Current(lineage, commit))
+                }
+                Some((_, commit)) if waited >= timeout.max(CONFIRMATION_TIMEOUT) => {
+                    return Ok(Self::Behind(format!(
+                        "the replica has not caught up with entry {commit} after {} s; back up \
+                         another replica, or allow more time",
+                        waited.as_secs()
+                    )));
+                }
+                None if waited >= CONFIRMATION_TIMEOUT => {
+                    return Ok(Self::Unconfirmed(
+                        "no leader with a majority has answered".to_owned(),
+                    ));
+                }
+                _ => std::thread::sleep((waited / 4).clamp(PAUSE_MIN, PAUSE_MAX)),
+            }
+        }
+    }
+
+    /// Checks the finished backup, since the replica may have been replaced after the wait.
+    pub fn check(&self, backup: &Summary) -> Result<(), String> {
+        match *self {
+            Self::Current(lineage, commit)
+                if backup.holdings.lineage != lineage || backup.last < commit =>
+            {
+                Err(format!("the backup lacks the committed entry {commit}; try again"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// `None` for a current backup, which alone counts as the last one.
+    pub fn warning(&self) -> Option<String> {
+        let (Self::Behind(reason) | Self::Unconfirmed(reason)) = self else { return None };
+        Some(format!(
+            "cannot confirm that the backup is current: {reason}. It may lack acknowledged logs, \
+             and does not count as the last backup"
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    #[test]
+    fn the_wait_ends_when_the_replica_reaches_the_first_confirmed_index() {
+        let answers = RefCell::new([(0, 10), (400, 10), (500, 399), (600, 400)].into_iter());
+        let fetch = |request: &str| {
+            if request == "confirm" {
+                return Ok(vec![0; 8].into());
+            }
+            let (commit, reach) = answers.borrow_mut().next().unwrap();
+            let (commit, reach) = (LogIndex(commit), LogIndex(reach));
+            Ok(Confirmation { lineage: 7, commit, reach, obstacle: String::new() }.encode().into())
+        };
+        assert_eq!(
+            Freshness::wait(&fetch, Duration::MAX),
+            Ok(Freshness::Current(7, LogIndex(400)))
+        );
+        assert_eq!(answers.borrow().len(), 0);
+    }
+
+    #[test]
+    fn an_earlier_release_causes_a_warning_and_any_other_refusal_an_error() {
+        let refused = |text: &str| Freshness::wait(&|_| Err(text.to_owned()), Duration::MAX);
+        let warning = refused("unknown backup request").unwrap().warning().unwrap();
+        assert!(warning.contains("earlier release"), "{warning}");
+        assert!(refused("p1 was removed").is_err());
+    }
+}
