@@ -17,6 +17,7 @@
 #
 # Or snapshots with a host like Mako (scripts/soak_snapshots.sh lists the options):
 #   scripts/soak.sh --backups            fifty backups under load, each restored and checked
+#   scripts/soak.sh --backup-faults      a hundred backups among random faults
 #   scripts/soak.sh --recovery           a wiped follower recovers 1 GB under 50 MB/s
 #   scripts/soak.sh --faults [MINUTES]   random kills, wipes, freezes, failed saves, transfers and restarts (default 30)
 #   scripts/soak.sh --busy [MINUTES]     the same load without faults, which must never degrade the shard (default 30)
@@ -34,7 +35,7 @@
 # check. scripts/soak.sh --processes --planted uses a library with planted bugs, and succeeds if each is found.
 set -eu
 . "$(dirname "$0")/tools.sh"
-case "${1:-}" in --recovery | --backups | --faults | --busy | --upgrade | --bank | --cluster | --broken-links | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
+case "${1:-}" in --recovery | --backups | --backup-faults | --faults | --busy | --upgrade | --bank | --cluster | --broken-links | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
 cd "$root_dir"
 
 # Runs the campaign and exits. Its files can be large, so they are kept only after a failure.

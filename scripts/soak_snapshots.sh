@@ -11,10 +11,14 @@
 #       The same load without faults. The shard must never be degraded.
 #   scripts/soak.sh --backups [disk|memory]
 #       Fifty backups under load and compaction, each restored and compared with the committed log.
+#   scripts/soak.sh --backup-faults [--seed N]
+#       A hundred backups among kills, wipes, slow links, tight disks and interrupted commands: of a shard on disk, a
+#       shard in memory and a cluster, side by side. Each that succeeds without a warning is restored and audited.
 #   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]
 #       A rolling upgrade and a rollback. The earlier version (by default 6391976, d8e1c2c, d6cc33e, ee264b32,
 #       3ac14c7c and 9b1a0a26 in turn) is built from the git history, or in the given source directory. 6391976
-#       has no snapshots, so its host is examples/replica.c.
+#       has no snapshots, so its host is examples/replica.c. The commands of 0.5.0 and of today also back up each
+#       other's replicas.
 #   scripts/soak.sh --bank [disk|memory] [MINUTES] [--seed N]
 #       The bank under random faults, checks and restored backups (default 30 minutes). The variants run side by side.
 #   scripts/soak.sh --cluster [disk|memory] [MINUTES] [--seed N]
@@ -36,7 +40,7 @@ set -euo pipefail
 mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) rtt=
 releases=(6391976 d8e1c2c d6cc33e ee264b32 3ac14c7c 9b1a0a26) build_type=Release cargo_profile=release
 case $mode in
-  --recovery | --backups | --faults | --busy | --upgrade | --bank | --cluster | --broken-links) shift ;;
+  --recovery | --backups | --backup-faults | --faults | --busy | --upgrade | --bank | --cluster | --broken-links) shift ;;
   --slow-scan) rtt=50 && shift ;;
   *) wrong_line "no such option: \"$mode\"" ;;
 esac
@@ -44,13 +48,14 @@ while [ $# -gt 0 ]; do
   case $mode:$1 in
     --slow-scan:memory | --slow-scan:--rtt) wrong_line "--slow-scan runs on disk and on 50 ms links only" ;;
     --broken-links:memory | --broken-links:--rtt) wrong_line "--broken-links runs on disk and on 50 ms links only" ;;
+    --backup-faults:disk | --backup-faults:memory | --backup-faults:--rtt) wrong_line "--backup-faults chooses its own storage and links" ;;
     *:disk | *:memory) storages=("$1") ;;
     *:--debug) build_type=Debug cargo_profile=test ;;
     --backups:--rtt) wrong_line "--backups runs on loopback only" ;;
     *:--rtt) whole_number "${@:1:2}" && rtt=$2 && shift ;;
     --faults:pause | --faults:reload) hosts=("$1") ;;
     --faults:[0-9]* | --busy:[0-9]* | --bank:[0-9]* | --cluster:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
-    --faults:--seed | --bank:--seed | --cluster:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
+    --faults:--seed | --bank:--seed | --cluster:--seed | --backup-faults:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
     --upgrade:--from)
       [ $# -gt 1 ] || wrong_line "--from needs a value"
       releases=("$2")
@@ -90,6 +95,7 @@ drive() { # ARGUMENT...
 drive list >/dev/null
 
 # Builds today's host against an earlier library. Sets `old_host`, and `old_level` to that library's highest level.
+# From 0.5.0 on, it also builds `$old_host.bank` in that way, and the earlier command as `$old_host.command`.
 build_old_host() { # COMMIT|DIRECTORY
   local source=$1 old compile
   if [ -d "$source" ]; then
@@ -124,6 +130,14 @@ build_old_host() { # COMMIT|DIRECTORY
   "${compile[@]}" -O1 -pthread -I"$source/include" -o "$old_host.new" \
     "$old/libmako_raft.so.0" -Wl,-rpath,"$old" -ldl
   mv "$old_host.new" "$old_host"
+  if [ "$old_level" = 10 ]; then
+    cargo build --quiet --locked --profile "$cargo_profile" --workspace --bin mako-raft \
+      --manifest-path "$source/Cargo.toml" --target-dir "$source/target"
+    install "$source/target/${build_type,,}/mako-raft" "$old_host.command"
+    "${CXX:-g++}" -std=c++14 -O1 -pthread -I"$source/include" -o "$old_host.new" "$root_dir/ctest/snapshots/bank/main.cc" \
+      "$source/include/mako_raft/raft_main_helper.cc" "$old/libmako_raft.so.0" -Wl,-rpath,"$old" -ldl
+    mv "$old_host.new" "$old_host.bank"
+  fi
 }
 
 # xargs keeps the runs in the foreground, so that Ctrl-C ends them all.
@@ -144,6 +158,14 @@ bank() {
     xargs -P 2 -L 1 bash -o pipefail -c 'drive bank "$@" 2>&1 | sed -u "s/^/$1: /"' bank
 }
 
+backup_faults() {
+  export root_dir build rtt
+  export -f drive
+  # shellcheck disable=SC2016
+  printf '%s\n' "disk 45 $seed" "memory 30 $seed" "cluster 25 $seed" |
+    xargs -P 3 -L 1 bash -o pipefail -c 'drive backup-faults "$@" 2>&1 | sed -u "s/^/$1: /"' backup-faults
+}
+
 broken_links() {
   export root_dir build rtt
   export -f drive
@@ -154,6 +176,7 @@ broken_links() {
 
 case $mode in
   --broken-links) broken_links || { echo "A run failed; its report is above." && exit 1; } ;;
+  --backup-faults) backup_faults || { echo "A run failed; its report is above." && exit 1; } ;;
   --slow-scan) drive slow-scan ;;
   --bank) bank || { echo "A run failed; its report is above." && exit 1; } ;;
   --faults) faults || { echo "A run failed; its report is above." && exit 1; } ;;
@@ -181,6 +204,7 @@ case $mode in
       for storage in "${storages[@]}"; do
         echo "== from $from, $storage"
         drive upgrade "$storage" "$old_host" "$old_level"
+        if [ "$old_level" = 10 ]; then drive backup-releases "$storage" "$old_host.bank" "$old_host.command"; fi
       done
     done
     ;;

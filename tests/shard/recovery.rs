@@ -20,7 +20,8 @@ fn verify(bytes: &[u8]) -> Summary {
 }
 
 fn alone(layout: &Layout, (key, value): (&str, &str)) -> Replica {
-    let builder = layout.alone().set(key, value);
+    let builder =
+        layout.alone().set(key, value).set("control_socket", layout.socket("a").to_str().unwrap());
     let replica = Replica::start(&builder, Execution::AfterCommit);
     replica.wait_until_leading();
     replica

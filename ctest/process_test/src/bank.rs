@@ -89,7 +89,6 @@ pub fn check(shard: &Shard, expected: i32) -> String {
 /// Takes a backup of replica `i` under load, and audits a new shard that is restored from it.
 pub fn audit_backup(plan: &Plan, shard: &Shard, i: usize) {
     let acknowledged = Acknowledged::read(shard);
-    shard.wait("the replica to catch up", || acknowledged.missing_on(&shard[i]) == 0);
     shard.tool(i, &format!("backup -f shard.yml -P {} -o backup", shard[i].name()), 0);
 
     let mut restored = plan.clone().elsewhere().create();

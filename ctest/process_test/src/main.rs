@@ -4,6 +4,7 @@
 //! - `shard/`: shards of the hosts in `ctest/snapshots`
 //! - `bank.rs`: the waits and invariants for the second host, `ctest/snapshots/bank`
 //! - `shards.rs`: a cluster of such shards
+//! - `backup.rs`: takes backups of the bank, and audits them
 //! - `node/`: shards of the host in `ctest/node`, and the checker of their histories
 //! - `campaign/`: such shards under load and random faults
 //! - `terminals.rs`: shards of the examples, and of other hosts that print their events
@@ -15,6 +16,7 @@
 //! - `soak/`: the long runs of `scripts/soak.sh`
 //! - `demo.rs`: the run that `scripts/demo.sh` shows
 
+mod backup;
 mod bank;
 mod campaign;
 mod cases;
@@ -44,6 +46,8 @@ Usage: process-test list
        process-test campaign --planted
        process-test recovery disk|memory
        process-test backups disk|memory
+       process-test backup-faults disk|memory|cluster BACKUPS SEED
+       process-test backup-releases disk|memory OLD_BANK OLD_COMMAND
        process-test faults disk|memory pause|reload MINUTES SEED
        process-test busy disk|memory MINUTES
        process-test bank disk|memory MINUTES SEED
@@ -87,6 +91,15 @@ fn run(arguments: &[&str]) -> Option<()> {
         ["campaign", ref options @ ..] => campaign::run(campaign::Options::parse(options)?),
         ["recovery", place] => soak::recovery::run(plan.storage(storage(place)?)),
         ["backups", place] => soak::backups::run(plan.storage(storage(place)?), 50),
+        ["backup-faults", variant, count, seed] => {
+            let (place, shards) = if variant == "cluster" { ("disk", 2) } else { (variant, 1) };
+            let (count, seed) = (count.parse().ok()?, seed.parse().ok()?);
+            soak::backup_faults::run(plan.storage(storage(place)?), shards, count, seed);
+        }
+        ["backup-releases", place, bank, command] => {
+            let (bank, command) = (absolute(bank).ok()?, absolute(command).ok()?);
+            soak::backup_releases::run(plan.storage(storage(place)?), &bank, &command);
+        }
         ["faults", place, kind @ ("pause" | "reload"), minutes, seed] => {
             let plan = if kind == "pause" { plan.knobs("pause=1") } else { plan };
             let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);

@@ -53,6 +53,13 @@ impl Shards {
         Self { shards, plan: plan.clone() }
     }
 
+    /// One shard that belongs to no cluster. The methods for epochs and cluster files do not apply.
+    pub fn create_alone(plan: &Plan) -> Self {
+        let shards = Self { shards: vec![plan.clone().create()], plan: plan.clone() };
+        shards.append_settings(|_| "raft:\n  control_socket: \"{process}.socket\"\n".to_owned());
+        shards
+    }
+
     /// Continues the `raft` section in the file of each shard.
     pub fn append_settings(&self, lines: impl Fn(usize) -> String) {
         for (number, shard) in self.iter().enumerate() {

@@ -27,6 +27,7 @@ std::map<std::string, int64_t> default_knobs() {
       {"reply_padding", 0},   // The same for its reply.
       {"scripted", 0},        // The partitions below this number act only on commands.
       {"save_ms", 100},       // The duration of a scan.
+      {"ballast", 0},         // Bytes added to a snapshot. The same on all replicas.
       {"undo", 0},            // It offers the undo callback. Read at the start.
       {"fail_undo", 0},       // That callback throws.
       {"ignore_cut", 0},      // A planted bug: replay every committed transfer.
@@ -78,6 +79,7 @@ class Bank : public mako_raft::FailoverHost {
     require(log.timestamp == timestamp(log.partition, log.data, log.size), "a wrong timestamp");
     require(!is_loading_, "a log is delivered during a load");
     gaps_.note_delivery();
+    log_bytes_ += log.size;
     if (log.is_own) {
       require(log.cut == MAKO_RAFT_NO_CUT, "a log that this database has executed is cut");
       return;
@@ -141,6 +143,8 @@ class Bank : public mako_raft::FailoverHost {
       const uint64_t row[2] = {session.first, session.second};
       writer.write(row, sizeof row);
     }
+    const std::vector<char> ballast(knobs_["ballast"]);
+    if (!ballast.empty()) writer.write(ballast.data(), ballast.size());
     ++finished_saves_;
   }
 
@@ -156,6 +160,8 @@ class Bank : public mako_raft::FailoverHost {
       reader.read(row, sizeof row);
       tables.sessions[row[0]] = row[1];
     }
+    std::vector<char> ballast(knobs_["ballast"]);
+    if (!ballast.empty()) reader.read(ballast.data(), ballast.size());
     ledger_.install(tables);
   }
 
@@ -205,6 +211,7 @@ class Bank : public mako_raft::FailoverHost {
     }
     lists_sessions_ = false;
     field("transfers", transfers);
+    field("log_bytes", log_bytes_);
     field("digest", tables.digest());
     field("clock", ledger_.clock());
     field("watermark", mako_raft::watermark());
@@ -254,7 +261,8 @@ class Bank : public mako_raft::FailoverHost {
   Workers workers_{&ledger_, &knobs_};
   std::atomic<bool> is_executing_{false}, is_saving_{false}, is_loading_{false};
   std::atomic<uint64_t> saves_{0}, finished_saves_{0}, loads_{0}, undos_{0}, undone_{0};
-  std::atomic<uint64_t> dropped_{0};  // Committed transfers above a cut.
+  std::atomic<uint64_t> dropped_{0};    // Committed transfers above a cut.
+  std::atomic<uint64_t> log_bytes_{0};  // Delivered to this incarnation.
   DeliveryGaps gaps_;
   uint64_t gap_ms_ = 0, latency_us_ = 0;
   uint32_t payer_ = 0;

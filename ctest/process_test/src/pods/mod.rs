@@ -46,6 +46,8 @@ mount --bind "$1/resolv.conf" "$resolver"
 mount --bind "$1/nsswitch.conf" /etc/nsswitch.conf
 mount --rbind /tmp /tmp
 mount -o remount,bind,ro /tmp
+mount --rbind /var/tmp /var/tmp
+mount -o remount,bind,ro /var/tmp
 mount -o remount,bind,ro /run
 shift 3; echo started; exec "$@""#;
 
@@ -135,6 +137,21 @@ impl StatefulSet<'_> {
         fs::write(file, text.replace("data_dir: /run/data/raft", "spill_dir: /run/data")).unwrap();
         self.settings.insert("CONTROL_SOCKET", "/run/data/control.sock".to_owned());
         self.settings.insert("STATE_DIR", "/run/data".to_owned());
+    }
+
+    /// Turns on TLS, with the operator `ops`.
+    pub fn add_operator(&mut self) {
+        self.settings.insert("TLS_OPERATORS", "ops".to_owned());
+        self.use_certificates("certs");
+        let mut command = self.with_settings(programs::path("mako-raft").to_str().unwrap());
+        run_tool(command.args(["certs", "-f", "shard.yml"]).current_dir(self.directory())).unwrap();
+        self.use_certificates("/run/config/certs");
+    }
+
+    fn use_certificates(&mut self, directory: &str) {
+        let files =
+            [("TLS_CA", "ca.pem"), ("TLS_CERT", "{process}.pem"), ("TLS_KEY", "{process}.key")];
+        self.settings.extend(files.map(|(key, file)| (key, format!("{directory}/{file}"))));
     }
 
     fn with_settings(&self, program: &str) -> Command {

@@ -206,6 +206,14 @@ impl Replica {
         list(&self.proc("fd")).into_iter().filter_map(unlinked).collect()
     }
 
+    /// The size of the removed files that it holds open for backups, which alone open them read-only.
+    pub fn backup_bytes(&self) -> u64 {
+        let is_read_only =
+            |link: &PathBuf| link.symlink_metadata().is_ok_and(|it| it.mode() & 0o200 == 0);
+        let links = self.unlinked_files().into_iter().map(|(link, _)| link).filter(is_read_only);
+        links.filter_map(|link| link.metadata().ok()).map(|file| file.len()).sum()
+    }
+
     /// The disk space of its data directory and of the removed files that it holds open.
     pub fn disk_bytes(&self) -> u64 {
         let unlinked = self.unlinked_files().into_iter().map(|(link, _)| link);

@@ -1,5 +1,7 @@
 //! The long runs of `scripts/soak.sh`. Each prints its figures, and fails if one is out of bounds.
 
+pub mod backup_faults;
+pub mod backup_releases;
 pub mod backups;
 pub mod bank;
 pub mod cluster_figures;

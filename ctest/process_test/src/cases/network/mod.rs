@@ -7,6 +7,7 @@ use super::snapshots::Case;
 use crate::network::Network;
 use crate::shard::Shard;
 
+mod backups;
 mod faults;
 mod large_packets;
 mod lineages;
@@ -16,6 +17,7 @@ pub mod slow_scan;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
     [
+        backups::CASES,
         faults::CASES,
         large_packets::CASES,
         lineages::CASES,

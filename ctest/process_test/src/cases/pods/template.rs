@@ -8,6 +8,7 @@ use crate::pods::{Node, StatefulSet, HTTP_PORT, TIMEOUT};
 
 cases! {
     a_shard_is_installed_updated_scaled_and_moved_beside_its_twin,
+    an_operator_backs_up_a_pod_with_a_read_only_root,
     a_rolling_update_in_memory_waits_for_each_database,
     a_larger_template_without_a_name_creates_no_second_shard,
     a_larger_template_with_a_name_creates_no_second_shard,
@@ -88,6 +89,19 @@ fn a_shard_is_installed_updated_scaled_and_moved_beside_its_twin() {
     assert_eq!(production.report(0).lineage().cloned(), lineage);
     load.audit(production.address(0));
     production.tool(0, "check", 0);
+}
+
+fn an_operator_backs_up_a_pod_with_a_read_only_root() {
+    let node = Node::start();
+    let mut set = node.stateful_set("production");
+    set.add_operator();
+    set.install();
+    let load = set.load();
+    load.await_writes();
+    let text = set.tool(0, "--operator ops backup -P db-1 -o /run/data/backup", 0);
+    assert!(text.contains("Wrote a backup") && !text.contains("warning"), "{text}");
+    assert!(set.report(1).last_backup_age_seconds.is_some());
+    load.audit(set.address(0));
 }
 
 /// Nothing but the probe holds the update back, and a rebuild takes seconds.

@@ -13,6 +13,8 @@ cases! {
     a_stopped_replica_is_restored_through_a_pipe_and_does_not_mix_with_its_old_shard,
     a_replica_starts_during_its_backup_but_not_during_a_restore,
     without_snapshots_a_backup_needs_the_whole_log,
+    a_backup_does_not_wait_for_delivery,
+    replicas_continue_after_their_spares_are_deleted,
 }
 
 fn backups_on_disk_restore_to_a_replay_of_the_log(plan: Plan) {
@@ -102,4 +104,32 @@ fn without_snapshots_a_backup_needs_the_whole_log(plan: Plan) {
     );
     let mut names = fs::read_dir(shard.path("")).unwrap().flatten().map(|file| file.file_name());
     assert!(!names.any(|name| name.to_string_lossy().starts_with("second")));
+}
+
+fn a_backup_does_not_wait_for_delivery(plan: Plan) {
+    let plan = plan.knobs("history=1").unset(&["log_disk_bytes", "log_memory_bytes"]);
+    let mut shard = plan.clone().start();
+    let [leader, stuck, _] = shard.roles();
+    shard[stuck].tell("hold_apply=1");
+    shard.await_commits(8 * MIB);
+    shard.stop_load();
+    let logs = shard[leader].get("logs");
+    assert!(!shard
+        .tool(stuck, "backup -f shard.yml -o backup --timeout 30", 0)
+        .contains("warning"));
+    shard[stuck].tell("hold_apply=0");
+    backups::check(&plan, &shard, ("backup", logs), 1);
+}
+
+fn replicas_continue_after_their_spares_are_deleted(plan: Plan) {
+    let mut shard = plan.start_compacted();
+    for _ in 0..3 {
+        for file in shard.up().flat_map(|replica| replica.files("spare")) {
+            // The replica may have taken it meanwhile.
+            let _ = fs::remove_file(file);
+        }
+        shard.await_commits(2 * MIB);
+    }
+    shard.restart_all();
+    shard.converge();
 }

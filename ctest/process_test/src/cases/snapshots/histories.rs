@@ -42,7 +42,10 @@ fn a_replica_that_contradicts_a_restored_majority_stays_out(plan: Plan) {
             "{text}"
         );
         assert_ne!(shard[2].page("/ready").unwrap(), "ok\n");
+        assert!(shard.tool(2, "backup -f shard.yml -P p2 -o -", 1).contains("with -r"));
+        assert!(shard.tool(0, "backup -f shard.yml -o -", 0).contains("histories contradict"));
         shard[2].kill();
+        shard.tool(2, "backup -r p2.data -o -", 0);
     }
     shard.start(2);
     shard.start_load();

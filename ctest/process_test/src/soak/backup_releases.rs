@@ -1,0 +1,47 @@
+//! The command of 0.5.0 backs up today's replicas, and today's command those of 0.5.0.
+
+use std::path::Path;
+
+use crate::backup::{self, Bank, Outcome};
+use crate::shard::Plan;
+
+pub fn run(plan: Plan, old_bank: &Path, old_command: &Path) {
+    let plan = backup::plan(plan).replicas(2);
+    for shards in [1, 2] {
+        let new = Bank::start(&plan, shards);
+        for options in variants(&new) {
+            new.expect(new.begin_with(old_command, &options), Outcome::Current, "");
+            assert!(new.has_counted_backup());
+            new.await_health();
+        }
+        drop(new);
+
+        // The opening makes the backup of a cluster current in any release.
+        let old = Bank::start(&plan.clone().host(old_bank), shards);
+        for options in variants(&old) {
+            if old.is_cluster() {
+                old.expect(old.begin(&options), Outcome::Current, "is complete");
+            } else {
+                let before = old.acknowledged();
+                old.expect(old.begin(&options), Outcome::Unconfirmed, "an earlier release");
+                old.audit(&before);
+            }
+            assert_eq!(old.has_counted_backup(), old.is_cluster());
+            old.await_health();
+        }
+    }
+    println!("passed: each command has backed up the other release");
+}
+
+/// Takes a snapshot, and returns the options for a local and a remote backup. In 0.5.0, only the
+/// leader is sure to have every acknowledged transfer.
+fn variants(bank: &Bank) -> [String; 2] {
+    let leader = bank.shards[0].leader();
+    bank.save(0, leader);
+    let source = if bank.is_cluster() {
+        String::new()
+    } else {
+        format!("-P {}", bank.shards[0][leader].name())
+    };
+    [format!("--operator ops {source}"), source]
+}
