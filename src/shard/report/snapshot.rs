@@ -12,6 +12,9 @@ use crate::types::status::{words, Word};
 pub struct Snapshot {
     /// What the operator has to do, if the replica cannot recover or compact by itself.
     pub advice: Option<String>,
+    /// Why the host did not load the last snapshot, for as long as it needs one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub load_error: Option<String>,
     /// The verified snapshot that it holds.
     pub stored: Option<Stored>,
     /// The operations in progress.

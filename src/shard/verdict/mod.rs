@@ -137,9 +137,19 @@ pub fn health(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
             }
         }
         None => "The leader was not reached, so the failure tolerance is unknown.".to_owned(),
-        _ => format!("Not every replica is running with a complete database. {SEE_MANUAL}"),
+        _ => reached(answers).find_map(load_problem).unwrap_or_else(|| {
+            format!("Not every replica is running with a complete database. {SEE_MANUAL}")
+        }),
     };
     Err(Problem::NotYet(problem))
+}
+
+/// The leader sees only that the database is missing, and would advise waiting.
+fn load_problem((name, answer): (String, &Report)) -> Option<String> {
+    let error = printable(answer.snapshot.as_ref()?.load_error.as_ref()?);
+    Some(format!(
+        "{name} has failed to load a snapshot: {error}. Fix its host; the load is retried by itself."
+    ))
 }
 
 fn control_socket_problem((name, answer): (String, &Report)) -> Option<String> {

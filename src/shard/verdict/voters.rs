@@ -47,6 +47,7 @@ impl Voters {
             entry.is_drained |=
                 answer.iter().flat_map(|it| &it.replica).any(|replica| replica.drained);
             entry.problem = exclusion(&entry.name, answer)
+                .or_else(|| super::load_problem((entry.name.clone(), answer.as_deref().ok()?)))
                 .or(entry.problem.take())
                 .or_else(|| objection(&entry.name, answer, leader));
         }

@@ -14,6 +14,7 @@ use super::human_size;
 pub fn snapshot<'a>(status: &SnapshotStatus, name: impl Fn(ProcessId) -> &'a str) -> Snapshot {
     Snapshot {
         advice: status.advice.map(str::to_owned),
+        load_error: status.load_error.clone(),
         stored: status.stored.map(|stored| Stored {
             index: stored.index.0,
             bytes: stored.bytes,
@@ -43,6 +44,9 @@ pub fn problems<'a>(status: &Status, name: impl Fn(ProcessId) -> &'a str) -> Vec
     }
     if status.snapshot.database == DatabaseState::Diverged {
         problems.push("This replica's database has diverged from the log.".to_owned());
+    }
+    if let Some(error) = &status.snapshot.load_error {
+        problems.push(format!("The last load of a snapshot failed: {error}."));
     }
     problems.extend(status.snapshot.advice.map(|advice| format!("Action needed: {advice}.")));
     problems

@@ -38,6 +38,7 @@ fn busy_replica() -> Status {
     let snapshot = SnapshotStatus {
         database: DatabaseState::Diverged,
         advice: Some("restart this process"),
+        load_error: None,
         executed_in: None,
         conflict: None,
         stored: Some(StoredSnapshot { index: LogIndex(1_234), bytes: 9_000, age_ms: 61_500 }),

@@ -379,7 +379,8 @@ impl Applier {
         if let Operation::Load(_) = it.operation {
             host.clear(table);
         }
-        if cx.host_fails(30) || it.mode().is_some() && defects.saves_fail {
+        let is_rejected = matches!(it.operation, Operation::Load(_)) && defects.loads_fail;
+        if cx.host_fails(30) || it.mode().is_some() && defects.saves_fail || is_rejected {
             return Err(ReadError::Failed("the callback failed".into()));
         }
         let part = match it.operation {

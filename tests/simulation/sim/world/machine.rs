@@ -97,6 +97,7 @@ pub struct Defects {
     pub replay_us: Option<u64>,
     pub saves_fail: bool,
     pub saves_hang: bool,
+    pub loads_fail: bool,
 }
 
 #[derive(Default)]

@@ -12,6 +12,8 @@ pub struct SnapshotStatus {
     pub database: DatabaseState,
     /// What the operator has to do, if the replica cannot recover or compact by itself.
     pub advice: Option<&'static str>,
+    /// Why the host did not load the last snapshot, for as long as it needs one.
+    pub load_error: Option<String>,
     /// The verified snapshot that this replica holds.
     pub stored: Option<StoredSnapshot>,
     /// The operations in progress.

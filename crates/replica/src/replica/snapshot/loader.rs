@@ -39,8 +39,8 @@ pub struct Loader {
     callbacks: Option<Job>,
     backoff: Backoff,
     failed_at: Time,
-    /// Whether the load callbacks failed the last time that they returned.
-    was_rejected: Option<bool>,
+    /// The result of the last snapshot that was offered to the host.
+    last_result: Option<Result<(), String>>,
     completed: u64,
     failed: u64,
     last_duration_ms: u64,
@@ -65,9 +65,14 @@ impl Loader {
         self.failures() >= failures && self.failed_at >= time
     }
 
-    /// `None` until the load callbacks have returned for the first time.
+    /// `None` until the host has loaded or rejected a snapshot.
     pub fn was_rejected(&self) -> Option<bool> {
-        self.was_rejected
+        self.last_result.as_ref().map(Result::is_err)
+    }
+
+    /// Why the host has not loaded the last snapshot.
+    pub fn rejection(&self) -> Option<&str> {
+        self.last_result.as_ref()?.as_ref().err().map(String::as_str)
     }
 
     pub fn is_draining(&self) -> bool {
@@ -103,7 +108,7 @@ impl Loader {
         let mut parts = snapshot.manifest.parts.iter().map(|part| part.partition);
         if let Some(unknown) = parts.find(|part| partitions.binary_search(part).is_err()) {
             let reason = format!("the host has no snapshot callbacks for partition {unknown}");
-            return self.fail(&reason, Cost::None, view, out);
+            return self.reject(&reason, 0, view, out);
         }
         if !view.has_gap && view.cursor.is_none() {
             out.push(Action::BeginBacklog);
@@ -163,7 +168,7 @@ impl Loader {
         let Some(load) = self.load.as_mut().filter(|_| is_own) else { return };
         let (index, bytes) = (load.snapshot.id.index, load.snapshot.manifest.bytes());
         let took_ms = view.ms_since(load.since);
-        (load.stage, load.bytes, self.was_rejected) = (Stage::AwaitingLog, bytes, Some(false));
+        (load.stage, load.bytes, self.last_result) = (Stage::AwaitingLog, bytes, Some(Ok(())));
         (self.completed, self.last_duration_ms) = (self.completed + 1, took_ms);
         out.info(format!("loaded the snapshot at entry {index}: {bytes} bytes in {took_ms} ms"));
     }
@@ -177,9 +182,9 @@ impl Loader {
         }
     }
 
-    /// The load callbacks have failed. A save on a peer takes `save_ms`.
+    /// The load callbacks have failed, or are missing. A save on a peer takes `save_ms`.
     pub fn reject(&mut self, reason: &str, save_ms: u64, view: &View, out: &mut Actions) {
-        self.was_rejected = Some(true);
+        self.last_result = Some(Err(reason.to_owned()));
         // The first repetition uses the same snapshot.
         let cost = if self.failures() == 0 { Cost::None } else { Cost::Save(save_ms) };
         self.fail(reason, cost, view, out);

@@ -25,6 +25,7 @@ pub fn report(
     let status = SnapshotStatus {
         database: policy.database_state(view),
         advice: advice(policy, view),
+        load_error: policy.loader.rejection().filter(|_| policy.expects_load(view)).map(Into::into),
         stored: policy.catalog.summary(view),
         progress: own.into_iter().flatten().chain(policy.sender.progress(view)).collect(),
         backlog_entries: view

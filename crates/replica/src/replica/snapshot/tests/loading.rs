@@ -24,6 +24,14 @@ fn a_reload_gives_up_the_database_only_after_the_log_callbacks_have_returned() {
 }
 
 #[test]
+fn a_partition_without_callbacks_is_a_rejection() {
+    let (mut loader, mut out) = (Loader::default(), Actions::default());
+    loader.start(&snapshot(1), &[PartitionId(1)], &at(0), &mut out);
+    assert_eq!(loader.was_rejected(), Some(true));
+    assert_eq!(loader.rejection(), Some("the host has no snapshot callbacks for partition 0"));
+}
+
+#[test]
 fn a_snapshot_far_before_the_local_log_is_used_only_if_no_replica_can_save() {
     let view =
         View { entries_after: LogIndex(10_000), entry_bytes: 1_000_000, has_gap: true, ..at(0) };
