@@ -4,6 +4,7 @@
 //! - `scenarios.rs`: the transcripts
 //! - the other files: scripts
 
+mod alarms;
 mod bank;
 mod careless;
 mod cluster;

@@ -89,6 +89,10 @@ table! {
             &[("watermark few-voters", 20), ("watermark", 5)],
             "the shard need not recover by itself, because its last clean database has diverged",
         ),
+        LostCalls "lost-calls" => partial(
+            &[("cluster", 20)],
+            "the status may return to 0 a minute late, because calls between shards were really lost",
+        ),
         ClosedFirstRelease "closed-first-release" => partial(
             &[("first-release", 10)],
             "a process need not join, because the first release admits none after a compaction",

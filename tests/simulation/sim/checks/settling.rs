@@ -19,6 +19,8 @@ table! {
         Procedures "procedures" => [(5_000, 25), (15_000, 10), (30_000, 3)],
         /// From then until every shard serves with all its members.
         Recovery "recovery" => [(2_000, 15), (10_000, 5), (30_000, 1)],
+        /// From the recovery of the last replica until the status has no false alarm.
+        Alarms "alarms" => [(1_000, 25), (5_000, 15), (15_000, 3)],
     }
 }
 

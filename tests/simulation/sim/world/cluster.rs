@@ -44,6 +44,9 @@ pub(super) fn collect(world: &mut World, from: MachineId) -> Checked {
     for call in std::mem::take(&mut world.cx.calls) {
         let (exchange, loses) = (call.exchange(), |loss| world.network.loses(from, call.to, loss));
         if loses(Loss::Calls) || exchange.bytes > SMALL_FRAME_BYTES && loses(Loss::LargeCalls) {
+            for end in [from, call.to] {
+                world.machines[end].lost_call_us = Some(world.now());
+            }
             world.after(CHANNEL_FAILURE_US, move |world| {
                 world.ask(from, |it| it.cluster_exchange(exchange, Err("it was lost".to_owned())));
             });

@@ -122,6 +122,8 @@ pub struct Machine {
     /// An earlier incarnation that is still there.
     pub twin: Option<LifeId>,
     pub defects: Defects,
+    /// When a fault last dropped a call or a reply between it and another shard.
+    pub lost_call_us: Option<u64>,
     /// While no process runs, its port drops packets instead of refusing connections.
     pub drops_packets: bool,
     /// The wall clock minus the simulated time.

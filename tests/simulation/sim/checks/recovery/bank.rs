@@ -3,7 +3,7 @@
 use mako_raft::types::digest::CheckVerdict;
 use mako_raft::types::snapshot::DatabaseState;
 
-use super::has_all_members;
+use super::{alarms, has_all_members};
 use crate::sim::checks::audit::DATABASES_ARE_EQUAL;
 use crate::sim::checks::bank::is_wrong;
 use crate::sim::checks::exemptions::Exemption;
@@ -49,6 +49,7 @@ pub(super) fn finish(world: &mut World) -> Checked {
     }
     world.await_within("every replica recovers", LIVENESS_MS, |it| is_healthy(it))?;
     world.cx.settled(Phase::Recovery, began_us);
+    alarms::check(world)?;
     world.expect("the leaders gather", |it| have_gathered(it))?;
     world.expect("promises release every transaction", |world| {
         let waits = |it: &Process| {

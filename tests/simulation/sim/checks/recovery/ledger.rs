@@ -4,7 +4,7 @@ use mako_raft::ids::Level;
 use mako_raft::replica::output::Gate;
 use mako_raft::types::snapshot::{DatabaseState, OnStepDown, RequestState};
 
-use super::has_all_members;
+use super::{alarms, has_all_members};
 use crate::sim::checks::completeness::{has_complete_database, may_be_witness};
 use crate::sim::checks::excuses::{has_cause_for_reports, promise_of};
 use crate::sim::checks::exemptions::Exemption;
@@ -40,7 +40,7 @@ pub(super) fn finish(world: &mut World) -> Checked {
     world.cx.exempt_if(world.running(SHARD).any(is_incomplete), Exemption::IncompleteLedger);
     let is_passed_over = preferred(world).is_some_and(|it| !it.is_announced());
     world.cx.exempt_if(is_passed_over, Exemption::UnfitPreferred);
-    Ok(())
+    alarms::check(world)
 }
 
 /// The replica that the files prefer, unless a command has overridden them.

@@ -2,9 +2,11 @@
 //! serve.
 //!
 //! - `ledger.rs`, `bank.rs`: what that means for each host
+//! - `alarms.rs`: the status then returns to 0
 //! - `shutdown.rs`: the ledgers are then shut down under load
 //! - `cleanup.rs`: the end of a run that has lost more than it tolerates
 
+pub mod alarms;
 pub mod bank;
 pub mod cleanup;
 pub mod ledger;

@@ -1,0 +1,40 @@
+//! The status names the cause of an alarm, and returns to 0 when that has ended.
+
+use crate::script::{bank, compacted, serving, status as status_of};
+use crate::sim::checks::recovery::alarms::{self, ALARMS_END};
+use crate::sim::checks::Checked;
+use crate::sim::faults::links::{block, both_ways, unblock};
+use crate::sim::operator::{self, status};
+use crate::sim::plan::Plan;
+
+/// The check knows nothing of the blocked link, so it takes the alarm for a false one.
+#[test]
+fn an_alarm_that_does_not_end_fails_the_run() -> Checked {
+    for plan in [Plan::fixed(1, &[]), bank(1, &[])] {
+        let mut world = serving(plan)?;
+        let paths = both_ways(&[1], &[2]);
+        block(&mut world, &paths);
+        world.expect("the link is missed", |it| !status::is_zero(it, 0))?;
+        assert_eq!(alarms::check(&mut world).map_err(|it| it.check), Err(ALARMS_END));
+        unblock(&mut world, &paths);
+        alarms::check(&mut world)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn the_status_gives_the_cause_for_as_long_as_a_host_rejects_snapshots() -> Checked {
+    let mut world = compacted(bank(1, &[]))?;
+    world.wipe(2);
+    world.machines[2].defects.loads_fail = true;
+    operator::reinstall(&mut world, 2);
+    world.expect("a load fails", |it| status_of(it, 2).snapshot.counters.failed_loads > 0)?;
+    for _ in 0..300 {
+        let text = status::problem(&world, 0);
+        assert!(text.contains("p2 has failed to load a snapshot: "), "{text}");
+        assert!(text.contains("the callback failed") && !text.contains("Wait until"), "{text}");
+        world.run_ms(10)?;
+    }
+    world.machines[2].defects.loads_fail = false;
+    alarms::check(&mut world)
+}
