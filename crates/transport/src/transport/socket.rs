@@ -50,6 +50,12 @@ pub fn allow_closed_window(stream: &TcpStream) {
     let _ = sockopt::set_tcp_user_timeout(stream, 0);
 }
 
+/// Ends a connection at once. An orderly end would reach the other side only after all lost bytes.
+pub fn reset(stream: &TcpStream) {
+    // If this fails, the other side merely waits for its own timeout.
+    let _ = rustix::net::connect_unspec(stream);
+}
+
 /// Whether a dialled socket is connected yet. An error means that the attempt has failed.
 pub fn is_connected(stream: &TcpStream) -> io::Result<bool> {
     if let Some(error) = stream.take_error()? {

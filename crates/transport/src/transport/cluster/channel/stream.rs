@@ -18,7 +18,7 @@ use super::monitor::{loses_packets, Monitor, Results};
 use crate::sys::tcp;
 use crate::tls::{PeerCertificate, Session};
 use crate::transport::cluster::connection::{header, split_frame, HEADER_BYTES};
-use crate::transport::socket::allow_closed_window;
+use crate::transport::socket::{allow_closed_window, reset};
 use crate::types::cluster::Traffic;
 
 const READ_BYTES: usize = 16 << 10;
@@ -367,6 +367,7 @@ impl Channel {
 
     fn check_path(&self, monitor: &Monitor) -> Result<(), ChannelError> {
         if tcp::state(&self.socket.stream).is_some_and(|it| it.timeouts >= TIMEOUTS_MAX) {
+            reset(&self.socket.stream);
             return Err(self.fail(PACKETS_LOST, |it| monitor.broken(it)));
         }
         Ok(())
