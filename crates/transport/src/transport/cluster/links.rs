@@ -421,7 +421,7 @@ impl ClusterLinks {
                 if link.standing == Standing::Believed
                     || self.directory.lists(shard, report.lineage)
                 {
-                    self.connector.follow(link, &report, context);
+                    self.connector.follow(link, &report, self.report.as_ref(), context);
                     events.push(TransportEvent::ClusterReport { shard, report });
                 }
             }

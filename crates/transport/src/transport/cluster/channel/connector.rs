@@ -94,8 +94,14 @@ impl Connector {
         self.has_work = true;
     }
 
-    /// `report` has arrived on `link`, and is believed.
-    pub fn follow(&mut self, link: &mut Link, report: &ShardReport, context: &Context) {
+    /// `report` has arrived on `link`, and is believed. `own` is this leader's last one.
+    pub fn follow(
+        &mut self,
+        link: &mut Link,
+        report: &ShardReport,
+        own: Option<&ShardReport>,
+        context: &Context,
+    ) {
         let way = (link.address(), link.is_encrypted());
         let Some(key) = link.target.as_ref().filter(|_| report.accepts_channels()) else { return };
         let routes = self.routes.entry(key.0).or_default();
@@ -105,7 +111,9 @@ impl Connector {
             (route.key, route.way) = (key.clone(), way);
         }
         let epoch = report.opening.epoch;
-        let is_changing = report.seal.is_some() && self.channels.is_accepting();
+        let is_changing = report.seal.is_some()
+            && self.channels.is_accepting()
+            && !one_hands_over([report, own.unwrap_or(report)]);
         if is_changing && route.prepared_after.replace(epoch) != Some(epoch) {
             route.connect(self.expected, &self.channels, context);
         }
@@ -234,6 +242,15 @@ impl Route {
             }
         }
     }
+}
+
+/// Whether an operator has asked for a region that is not that of both leaders. Handshakes between
+/// these two would only delay those of their successors.
+fn one_hands_over(reports: [&ShardReport; 2]) -> bool {
+    reports.iter().filter_map(|it| it.requested_region.as_ref()).any(|region| {
+        reports.iter().all(|it| it.regions.contains(region))
+            && reports.iter().any(|it| it.leader.name != *region)
+    })
 }
 
 fn open(

@@ -100,3 +100,23 @@ fn a_failed_handshake_fails_only_its_own_channel() {
 fn no_worker_waits_once_a_later_attempt_has_failed_too() {
     assert_eq!(opened([(4, 4), (1, 1), (4, 0)]), [0; 3]);
 }
+
+#[test]
+fn only_a_request_that_can_be_fulfilled_announces_a_new_leader() {
+    let report = |leader, request: Option<&str>| ShardReport {
+        leader: ShardMember::new(leader, "", 0),
+        regions: vec!["a".to_owned(), "b".to_owned()],
+        requested_region: request.map(Into::into),
+        ..ShardReport::default()
+    };
+    for (leaders, request, expected) in [
+        (["a", "b"], Some("b"), true),
+        (["b", "a"], Some("b"), true),
+        (["b", "b"], Some("b"), false),
+        (["a", "b"], Some("c"), false),
+        (["a", "b"], None, false),
+    ] {
+        let reports = [report(leaders[0], request), report(leaders[1], None)];
+        assert_eq!(one_hands_over(reports.each_ref()), expected, "{leaders:?} {request:?}");
+    }
+}
