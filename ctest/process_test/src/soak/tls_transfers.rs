@@ -22,8 +22,8 @@ type Sample = [Duration; FIGURES.len()];
 
 pub fn run(plan: Plan) {
     let began = Instant::now();
-    // With this load, each busy worker needs its channel within a few ticks.
-    let plan = shards::plan(plan).partitions(24).rate(5).knobs("cross_percent=100");
+    // Every transaction needs a channel, and a worker that waits for one holds back the watermark.
+    let plan = shards::plan(plan).partitions(24).rate(2).knobs("cross_percent=100");
     let plan = plan.storage(Storage::Memory).unset(&["log_memory_bytes", "queue_bytes"]);
     let mut clusters = [Shards::create(&plan, 2), Shards::create_beside(&plan, 2..4, "secure")];
     secure(&clusters[1]);
