@@ -125,10 +125,12 @@ impl Shard {
     }
 
     /// Lets this replica continue after it was halted, because its shard was bootstrapped by
-    /// accident and has met an older one. Stop the older shard permanently first.
+    /// accident and has met an older one. Stop the older shard permanently first. It also resumes a
+    /// replica that was excluded because its history contradicts a leader's.
     ///
     /// # Errors
-    /// [`Error::Refused`] if this replica is not halted, or if it still reaches the older shard.
+    /// [`Error::Refused`] if this replica is neither halted nor excluded, or if the other side is
+    /// still alive.
     pub fn resume(&self) -> Result<(), Error> {
         refuse_in_callback("resume")?;
         self.instance.resume()

@@ -45,7 +45,7 @@ fn a_replica_that_contradicts_a_restored_majority_is_reported_and_never_used() -
     for (seed, has_election) in (0..3).flat_map(|seed| [(seed, false), (seed, true)]) {
         let mut world = roll_back_majority(seed, has_election)?;
         world.run_ms(1_000)?;
-        assert!(problem(&world, 0).contains("which p2 has committed"), "{}", problem(&world, 0));
+        assert!(problem(&world, 0).contains("Excluded: p2."), "{}", problem(&world, 0));
         world.kill(2, "crash");
         world.start(2);
         // The others pass its last entry, and would be offered its snapshot.
@@ -103,7 +103,7 @@ fn uncommitted_entries_do_not_pass_for_those_of_another_leader_of_their_term() -
         world.start(holder);
         world.run_ms(5_000)?;
         let problem = problem(&world, 0);
-        assert!(problem.contains(&format!("which p{holder} has committed")), "{problem}");
+        assert!(problem.contains(&format!("Excluded: p{holder}.")), "{problem}");
     }
     Ok(())
 }

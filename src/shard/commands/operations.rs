@@ -43,10 +43,13 @@ impl Instance {
         answer.map_err(|why| unanswered("drain", &self.runtime, why))
     }
 
-    /// Lets a halted lineage continue.
+    /// Lets a halted lineage continue, or a replica that another history has excluded.
     pub fn resume(&self) -> Result<(), Error> {
         let answer = self.runtime.lift_halt();
-        answer.map_err(|why| unanswered("resume", &self.runtime, why))?.map_err(Error::Refused)
+        answer.map_err(|why| unanswered("resume", &self.runtime, why))?.map_err(Error::Refused)?;
+        // The operator may restart the replica next.
+        self.live.wait_until_saved();
+        Ok(())
     }
 
     /// Lets a cluster continue although one of its shards has lost data.

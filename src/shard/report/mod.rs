@@ -35,7 +35,8 @@ pub use check::{Checks, Compared, Comparison};
 pub use cluster::ClusterReport;
 pub use network::{Link, LinkError, Network, Peer, Tls};
 pub use replica::{
-    Avoided, Completeness, DiskLeft, HostFormat, Lineage, Partition, Replica, Survives, Watermark,
+    Avoided, Completeness, Contradiction, DiskLeft, HostFormat, Lineage, Partition, Replica,
+    Survives, Watermark,
 };
 pub use snapshot::{Operation, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};
 

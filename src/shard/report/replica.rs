@@ -52,10 +52,13 @@ pub struct Replica {
     pub recoverable: Option<bool>,
     /// Whether it has announced its shutdown.
     pub shutting_down: bool,
-    /// If it takes no part in the shard: what the operator can do.
+    /// If it takes no part in the shard, or knows of a contradiction: what the operator can do.
     pub advice: Option<String>,
     /// The id of another live lineage that it can reach.
     pub rival: Option<String>,
+    /// What it knows of another history of its lineage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contradiction: Option<Contradiction>,
     /// The level of the shard. `None` until it belongs to one, and from an earlier release.
     pub level: Option<u16>,
     /// The process that should lead. A cluster has none.
@@ -65,6 +68,19 @@ pub struct Replica {
     /// The voters to which leadership does not return by itself, because it has failed there.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub avoided: Vec<Avoided>,
+}
+
+/// Committed entries of one lineage differ between replicas.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Contradiction {
+    /// The first entry that is known to differ.
+    pub index: u64,
+    /// The processes that are known to have another history than this replica.
+    pub processes: Vec<String>,
+    /// Whether this replica has yielded, and takes no part in the shard until it is resumed.
+    pub excluded: bool,
 }
 
 /// A voter that has repeatedly lost leadership soon after it was given it.

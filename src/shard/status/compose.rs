@@ -4,7 +4,7 @@ use crate::config::settings::Settings;
 use crate::ids::ProcessId;
 use crate::replica::output::{PeerView, Status};
 use crate::shard::report::{
-    Avoided, FlowLimit, HostFormat, LinkError, Peer, Replica, Report, Survives, Tls,
+    Avoided, Contradiction, FlowLimit, HostFormat, LinkError, Peer, Replica, Report, Survives, Tls,
 };
 use crate::shard::report::{Checks, Completeness, Health, Lineage, Link, Membership, Network};
 use crate::types::link::{self, LinkTarget};
@@ -105,6 +105,11 @@ fn replica(sample: &Sample<'_>, status: &Status) -> Replica {
         shutting_down: status.leaving,
         advice: status.advice.clone(),
         rival: status.rival.map(|id| format!("{id:016x}")),
+        contradiction: status.contradiction.as_ref().map(|it| Contradiction {
+            index: it.index.0,
+            processes: it.others.clone(),
+            excluded: it.is_excluded,
+        }),
         level: status.level.map(|level| level.0),
         preferred_leader: status.preferred.as_ref().map(name),
         drained: status.is_drained,

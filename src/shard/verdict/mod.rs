@@ -2,7 +2,9 @@
 //! and the guard of the commands that stop a replica. The simulator checks these same functions.
 //!
 //! `voters.rs` decides which voters count, and `links.rs` describes the links that do not work.
+//! `histories.rs` names the replicas whose committed entries contradict each other.
 
+mod histories;
 mod links;
 mod voters;
 
@@ -11,6 +13,7 @@ use std::fmt::Display;
 use std::ops::Deref;
 
 use super::report::{Completeness, DatabaseState, Report, Role};
+pub use histories::Fork;
 pub use links::unrenewable_links;
 pub use voters::Voters;
 
@@ -39,14 +42,17 @@ pub enum Problem {
 
 /// Fails if the shard is split or accepts no logs.
 fn check_service(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
+    // Other remedies may discard data, so the advice to take backups comes first.
+    let fork = || Fork::find(answers).map(|it| format!("{it} ")).unwrap_or_default();
     if let Some(groups) = split(answers) {
         return Err(Problem::Split(format!(
-            "The shard is split into {groups}. These do not replicate to each other. Keep one, and \
-             restart the other processes with their data directories moved away."
+            "{}The shard is split into {groups}. These do not replicate to each other. Keep one, and \
+             restart the other processes with their data directories moved away.",
+            fork()
         )));
     }
     if !accepts(answers) {
-        return Err(Problem::Failed(format!("The shard accepts no logs. {SEE_MANUAL}")));
+        return Err(Problem::Failed(format!("{}The shard accepts no logs. {SEE_MANUAL}", fork())));
     }
     Ok(())
 }
@@ -62,6 +68,11 @@ pub fn check_stop(
     names: &[String],
 ) -> Result<Option<String>, Problem> {
     check_service(answers)?;
+    // With two leaders, neither assessment describes the shard.
+    let leaders = reached(answers).filter(|(_, it)| it.role() == Some(Role::Leader)).count();
+    if let Some(fork) = Fork::find(answers).filter(|_| leaders > 1) {
+        return Err(Problem::NotYet(format!("Do not stop {} yet. {fork}", names.join(" and "))));
+    }
     for name in names {
         // The process may hold the only correct database, unless it is known to be the wrong one.
         let is_diverged = |(it, answer): (String, &Report)| {
@@ -97,8 +108,8 @@ pub fn health(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
         reached(answers).filter(|(_, answer)| answer.database_state == DatabaseState::Diverged);
     let diverged: Vec<String> = diverged.map(|(name, _)| name).collect();
     check_service(answers)?;
-    if let Some(problem) = conflict(answers) {
-        return Err(Problem::Diverged(problem));
+    if let Some(fork) = Fork::find(answers) {
+        return Err(Problem::Diverged(fork.to_string()));
     }
     if !diverged.is_empty() {
         return Err(Problem::Diverged(format!(
@@ -120,6 +131,9 @@ pub fn health(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
         return Err(Problem::NotYet(problem));
     }
     if let Some((_, problem)) = unrenewable_links(answers).next() {
+        return Err(Problem::NotYet(problem));
+    }
+    if let Some(problem) = histories::unknown_voter(answers) {
         return Err(Problem::NotYet(problem));
     }
     let problem = match voters(answers) {
@@ -168,16 +182,6 @@ fn cluster_problem((name, answer): (String, &Report)) -> Option<String> {
 fn with_rejected_tls_files(answers: &Answers<'_, impl Answer>) -> Vec<String> {
     let has_error = |it: &Report| it.tls.as_ref().is_some_and(|tls| tls.reload_error.is_some());
     reached(answers).filter(|(_, answer)| has_error(answer)).map(|(name, _)| name).collect()
-}
-
-/// A replica whose committed entries contradict the leader's. A restart would not repair it.
-fn conflict(answers: &Answers<'_, impl Answer>) -> Option<String> {
-    let (name, index) = reached(answers)
-        .find_map(|(name, answer)| Some((name, answer.snapshot.as_ref()?.conflict_index?)))?;
-    Some(format!(
-        "The leader's log contradicts entry {index}, which {name} has committed, so acknowledged \
-         logs may be lost. Keep the data of {name}, and see docs/recovery.md."
-    ))
 }
 
 /// A difference that some replica reports, unless another already knows that it is resolved.

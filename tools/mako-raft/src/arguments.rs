@@ -50,7 +50,7 @@ pub enum Command {
     Status(Status),
     /// Creates a new, empty shard from running processes; needed once with raft.bootstrap: manual
     Init(Init),
-    /// Lets a halted shard continue, after the older shard that it met is gone
+    /// Lets a halted shard or an excluded replica continue, after the other side has been stopped
     Resume(Resume),
     /// Transfers leadership to a process and makes it the preferred leader
     Transfer(Transfer),
@@ -156,11 +156,13 @@ pub struct Init {
 #[derive(Args)]
 #[command(after_help = "Example:  mako-raft resume -f shard.yml -P p1\n\n\
     A shard that was bootstrapped by accident halts when it meets the older one. To keep the halted shard instead, stop \
-    the older one permanently. Then run this on any halted replica's machine, as the user that the replica runs as.")]
+    the older one permanently. Then run this on any halted replica's machine, as the user that the replica runs as.\n\n\
+    A replica is excluded if its history contradicts a leader's. To keep its history, back up both sides, stop the other \
+    side, and run this with -P for each excluded replica of that history. See docs/recovery.md.")]
 pub struct Resume {
     #[command(flatten)]
     pub shard: Shard,
-    /// The halted replica; by default, the first on this machine
+    /// The halted or excluded replica; by default, the first halted one on this machine
     #[arg(short = 'P', long, value_name = "PROCESS")]
     pub process: Option<String>,
 }

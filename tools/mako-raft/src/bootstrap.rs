@@ -1,4 +1,5 @@
-//! `mako-raft init`, which creates a shard, and `mako-raft resume`, which lets a halted one continue.
+//! `mako-raft init`, which creates a shard, and `mako-raft resume`, which lets a halted shard or an
+//! excluded replica continue.
 
 use std::time::{Duration, Instant};
 
@@ -90,8 +91,25 @@ pub fn resume(arguments: &Resume) -> Result<String, Unfinished> {
     let (socket, status) = target.into_parts();
     check_version(&status)?;
     let name = printable(socket.replica.process());
+    let contradiction = status.replica.as_ref().and_then(|it| it.contradiction.as_ref());
+    let has_conflict = status.snapshot.as_ref().is_some_and(|it| it.conflict_index.is_some());
+    let chooses_history = !is_halted(&status) && (contradiction.is_some() || has_conflict);
+    if chooses_history && contradiction.is_none() {
+        let advice = "it or its leader runs an earlier release. Upgrade it, with its data";
+        return Err(format!("Cannot resume {name}: {advice}.").into());
+    }
+    if chooses_history && arguments.process.is_none() {
+        let advice = "Name an excluded replica of the one to keep with -P; see docs/recovery.md";
+        return Err(format!("The histories of this shard contradict each other. {advice}.").into());
+    }
     ask::order(&socket, "/resume")
         .map_err(|reason| format!("Cannot resume {name}: {}.", printable(&reason)))?;
+    if chooses_history {
+        return Ok(format!(
+            "Resumed {name} with its own history. Resume the other excluded replicas of that \
+             history too, and check the shard with mako-raft status.\n"
+        ));
+    }
     Ok(format!("Resumed the shard of {name}. Check it with mako-raft status.\n"))
 }
 

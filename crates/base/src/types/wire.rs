@@ -17,6 +17,7 @@ use super::lineage::{Lineage, Member, ANCESTORS_MAX};
 use super::link::Lane;
 use super::log_start::LogStart;
 use super::members::{MemberMessage, MemberTable};
+use super::lineage::history::TermTable;
 use super::message::{Ballot, Credit, Fitness, Observations, PeerMessage, Report, Standing, StateMessage};
 use super::digest::CheckMessage;
 use super::read::ReadMessage;
@@ -628,12 +629,16 @@ fn message_type(raw: u8) -> Result<MessageType, WireError> {
     .ok_or(WireError("a raft message type that members do not send"))
 }
 
-/// The standing and the table, each after its length. A later release may append more.
+/// The standing and the table, each after its length, and then the history of a member. A later release may append more.
 pub fn encode_introduction(group: GroupId, introduction: &Introduction) -> Bytes {
     let standing = encode(group, &PeerMessage::Standing(introduction.standing.clone())).joined();
     let table = introduction.table.as_ref().map(|table| table.encode()).unwrap_or_default();
     let length = |part: &[u8]| (part.len() as u32).to_le_bytes();
-    [&length(&standing)[..], &standing, &length(&table), &table].concat().into()
+    let mut history = BytesMut::new();
+    if let Some(terms) = &introduction.history {
+        terms.encode(&mut history);
+    }
+    [&length(&standing)[..], &standing, &length(&table), &table, &history].concat().into()
 }
 
 /// The reverse of [`encode_introduction`].
@@ -644,7 +649,8 @@ pub fn decode_introduction(body: Bytes) -> Result<(GroupId, Introduction), WireE
         return Err(WireError("an introduction without a bootstrap state"));
     };
     let table = Some(part()?).filter(|bytes| !bytes.is_empty()).map(MemberTable::decode).transpose()?;
-    Ok((group, Introduction { standing, table: table.map(Into::into) }))
+    let history = if r.rest().is_empty() { None } else { Some(TermTable::decode(&mut r)?) };
+    Ok((group, Introduction { standing, table: table.map(Into::into), history }))
 }
 
 /// Decodes one frame's body; entries share its buffer.

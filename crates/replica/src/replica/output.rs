@@ -382,6 +382,17 @@ pub struct PeerView {
     pub lag_entries: Option<u64>,
 }
 
+/// Committed entries of one lineage differ between replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Contradiction {
+    /// The first entry that is known to differ.
+    pub index: LogIndex,
+    /// The names of the processes with another history. The member table need not list them.
+    pub others: Vec<String>,
+    /// This replica has yielded to a leader with another history.
+    pub is_excluded: bool,
+}
+
 /// A moment's view, for counters and the status line.
 #[derive(Debug, Clone, Default)]
 pub struct Status {
@@ -474,7 +485,9 @@ pub struct Status {
     pub foreign: usize,
     /// Another lineage that this member can reach, and that has a leader or can elect one.
     pub rival: Option<u64>,
-    /// If this process is outside the serving shard: what it waits for, and what the operator can do.
+    /// What it knows of another history of its lineage.
+    pub contradiction: Option<Contradiction>,
+    /// If this process is outside the serving shard, or knows of a contradiction: what it waits for, and what the operator can do.
     pub advice: Option<String>,
     /// Generation and id of the lineage.
     pub lineage: Option<(u32, u64)>,

@@ -1,5 +1,6 @@
 //! The command with a shard that was made by the `Builder`.
 
+mod histories;
 mod takeovers;
 
 use std::io::{self, Read, Write};

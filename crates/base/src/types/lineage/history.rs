@@ -92,6 +92,15 @@ fn is_table(terms: &[TermStart]) -> bool {
     terms.len() <= TERMS_MAX && terms.is_sorted_by(|a, b| a.term < b.term && a.first < b.first)
 }
 
+/// The last change of the Raft configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LastChange {
+    /// Its entry, or the log start that has revealed it.
+    pub index: LogIndex,
+    /// Identifies the resulting configuration.
+    pub checksum: u32,
+}
+
 /// What a data directory holds about its history besides the Raft log. Earlier releases ignore it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HistoryRecord {
@@ -101,6 +110,8 @@ pub struct HistoryRecord {
     pub terms: Vec<TermStart>,
     /// The later terms in the Raft log, as far as their leaders are known.
     pub uncommitted: Vec<TermStart>,
+    /// `None` if the lineage has its first members, or if an earlier release wrote the record.
+    pub last_change: Option<LastChange>,
     /// A leader's committed history has differed from this one at this entry.
     pub contradicted_at: Option<LogIndex>,
     /// The host has rejected the last snapshot that it was given, so a restart prefers a replay.
@@ -119,6 +130,9 @@ impl fmt::Display for HistoryRecord {
             for TermStart { term, first, leader } in terms {
                 text += &format!("{kind} {term} first {first} leader {leader:08x}\n");
             }
+        }
+        if let Some(LastChange { index, checksum }) = self.last_change {
+            text += &format!("members {checksum:08x} since {index}\n");
         }
         text.extend(self.contradicted_at.map(|index| format!("contradicted_at {index}\n")));
         text.extend(self.has_failed_load.then_some("failed_load\n"));
@@ -149,6 +163,12 @@ impl FromStr for HistoryRecord {
                         term: Term(number(term, 10)?),
                         first: LogIndex(number(first, 10)?),
                         leader: number(leader, 16)? as u32,
+                    });
+                }
+                ["members", checksum, "since", index] => {
+                    record.last_change = Some(LastChange {
+                        index: LogIndex(number(index, 10)?),
+                        checksum: number(checksum, 16)? as u32,
                     });
                 }
                 ["contradicted_at", index] => {
@@ -199,6 +219,7 @@ mod tests {
             lineage: 0xab,
             terms: table(&[(1, 1, 0), (4, 20, u32::MAX)], 30).terms,
             uncommitted: table(&[(6, 31, 9)], 30).terms,
+            last_change: Some(LastChange { index: LogIndex(12), checksum: u32::MAX }),
             contradicted_at: Some(LogIndex(25)),
             has_failed_load: true,
         };

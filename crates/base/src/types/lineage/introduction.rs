@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut as _, BytesMut};
 
+use crate::types::lineage::history::TermTable;
 use crate::types::members::MemberTable;
 use crate::types::message::Standing;
 use crate::types::reader::{Malformed, Reader};
@@ -54,6 +55,8 @@ pub struct Introduction {
     pub standing: Standing,
     /// The members of that lineage. A process without a lineage sends none.
     pub table: Option<Arc<MemberTable>>,
+    /// The committed history of a member. Releases up to 0.5.0 neither send nor read it.
+    pub history: Option<TermTable>,
 }
 
 /// Whether a lineage may serve. Its members adopt the highest value that any of them has.
@@ -236,9 +239,14 @@ mod tests {
         let (address, creation) = (Some(9), Some(CREATION));
         let details = Details { address, creation, is_live: true, ..Details::default() };
         let standing = Standing { details: Some(details), ..Standing::default() };
-        let introduction = Introduction { standing, table: Some(Arc::new(seed(3))) };
+        let introduction = Introduction { standing, table: Some(Arc::new(seed(3))), history: None };
         let bytes = encode_introduction(GroupId(2), &introduction);
-        assert_eq!(decode_introduction(bytes.clone()), Ok((GroupId(2), introduction)));
+        assert_eq!(decode_introduction(bytes.clone()), Ok((GroupId(2), introduction.clone())));
         assert!((0..bytes.len()).all(|end| decode_introduction(bytes.slice(..end)).is_err()));
+
+        let extended = Introduction { history: Some(TermTable::default()), ..introduction };
+        let longer = encode_introduction(GroupId(2), &extended);
+        assert!(longer.starts_with(&bytes), "an earlier release reads only this part");
+        assert_eq!(decode_introduction(longer), Ok((GroupId(2), extended)));
     }
 }

@@ -1,25 +1,33 @@
 //! Keeps this member's table of terms, and compares it with those of its peers.
 //!
-//! Two members whose committed histories differ exchange neither entries nor snapshots. The one that
-//! meets the other history in a leader takes no further part in the shard, also after a restart.
+//! Two members whose committed histories differ exchange nothing but their standings. `fork.rs`
+//! decides which of them yields.
 
 use std::collections::BTreeMap;
 
 use crate::ids::{LogIndex, ProcessId, Term};
 use crate::replica::node::Node;
-use crate::types::lineage::history::{HistoryRecord, TermStart, TermTable, TERMS_MAX};
+use crate::types::checksum::crc32c;
+use crate::types::lineage::history::{HistoryRecord, LastChange, TermStart, TermTable, TERMS_MAX};
+use crate::types::snapshot::SnapshotId;
 
 #[derive(Debug, Default)]
 pub struct Histories {
     record: HistoryRecord,
     /// The record differs from the one in the data directory.
     is_unsaved: bool,
+    /// The last change of members is not in the stored record. A restart finds it in the Raft log.
+    has_unsaved_change: bool,
     /// The terms have changed since the peers were told.
     has_new_terms: bool,
-    /// The last table of each member of this lineage. It outlasts the link, because the stored
-    /// snapshot may have come from there.
+    /// The last table of each member of this lineage. It outlasts the link, because a
+    /// stopped replica still has its history.
     peers: BTreeMap<ProcessId, TermTable>,
     contradictions: BTreeMap<ProcessId, LogIndex>,
+    /// The stored snapshot, and the table that its source had then. The source may since have
+    /// returned from an old copy, which says nothing against the snapshot.
+    snapshot: Option<(SnapshotId, Option<TermTable>)>,
+    foreign_snapshot: Option<SnapshotId>,
 }
 
 impl Histories {
@@ -32,6 +40,7 @@ impl Histories {
                 && it.contradiction(node.last_committed()).is_none()
         });
         record.uncommitted.retain(|it| node.term_at(it.first) == Some(it.term));
+        record.last_change.take_if(|it| it.index > node.last_index());
         Self { record, ..Self::default() }
     }
 
@@ -93,6 +102,48 @@ impl Histories {
         (self.is_unsaved, self.has_new_terms) = (true, true);
     }
 
+    /// `node` has applied a change of members or a log start at `index`, perhaps in a replay.
+    pub fn members_applied(&mut self, node: &Node, index: LogIndex) {
+        let (founders, highest) = (&node.lineage().members, node.members().highest());
+        let count = node.configured_members().len();
+        let is_initial = count == founders.len() && founders.iter().any(|it| it.id == highest);
+        // No id is used twice, so every change alters one of these.
+        let facts = [node.voters_checksum().into(), highest.get(), count as u64];
+        let checksum = crc32c(facts.map(u64::to_le_bytes).as_flattened());
+        let is_new = |last: LastChange| last.index < index && last.checksum != checksum;
+        if !is_initial && self.record.last_change.is_none_or(is_new) {
+            self.record.last_change = Some(LastChange { index, checksum });
+            self.has_unsaved_change = true;
+        }
+    }
+
+    /// The Raft log on disk is about to lose its beginning.
+    pub fn before_compaction(&mut self) {
+        self.is_unsaved |= self.has_unsaved_change;
+    }
+
+    /// Whether this history may have changed its members since it parted from one that differs at
+    /// `index`. A wrong yes only leaves the choice to the operator.
+    pub fn has_changed_members_since(&self, index: LogIndex, node: &Node) -> bool {
+        let terms = &self.record.terms;
+        let may_be_earlier = terms.len() == TERMS_MAX && index <= terms[0].first;
+        let is_admitted_later = node.knows_the_members() && node.id() > node.members().highest();
+        is_admitted_later
+            || self.record.last_change.is_some_and(|it| it.index >= index || may_be_earlier)
+    }
+
+    /// The stored snapshot has come from `source`.
+    pub fn set_snapshot(&mut self, id: SnapshotId, source: ProcessId) {
+        if self.snapshot.as_ref().is_none_or(|(known, _)| *known != id) {
+            self.snapshot = Some((id, self.peers.get(&source).cloned()));
+        }
+    }
+
+    /// Whether the last comparison has found that this snapshot belongs to another history.
+    pub fn is_foreign(&self, id: SnapshotId) -> bool {
+        self.foreign_snapshot == Some(id)
+    }
+
     /// `None` if the peer has no table of this lineage.
     pub fn set_peer(&mut self, process: ProcessId, table: Option<&TermTable>) {
         match table {
@@ -116,6 +167,9 @@ impl Histories {
             self.term_committed(start.term, start.first);
         }
         let own = self.table(node);
+        self.foreign_snapshot = self.snapshot.as_ref().and_then(|(id, table)| {
+            (own.contradiction(table.as_ref()?)? <= id.index).then_some(*id)
+        });
         let found = self.peers.iter().filter_map(|(&it, its)| Some((it, own.contradiction(its)?)));
         let known = std::mem::replace(&mut self.contradictions, found.collect());
         let leader = leader.filter(|it| !self.contradictions.contains_key(it));
@@ -123,8 +177,7 @@ impl Histories {
         for start in theirs.into_iter().flatten().filter(|it| it.first <= own.commit.1) {
             self.term_began(start);
         }
-        let all = self.contradictions.iter().map(|(&process, &index)| (process, index));
-        all.filter(|(process, _)| !known.contains_key(process)).collect()
+        self.contradictions().filter(|(process, _)| !known.contains_key(process)).collect()
     }
 
     /// The first entry at which the history of `peer` is known to differ from this one.
@@ -132,13 +185,17 @@ impl Histories {
         self.contradictions.get(&peer).copied()
     }
 
-    /// The same for a leader. It lasts as long as the data directory.
+    pub fn contradictions(&self) -> impl Iterator<Item = (ProcessId, LogIndex)> + '_ {
+        self.contradictions.iter().map(|(&process, &index)| (process, index))
+    }
+
+    /// The same for the leader to which this member has yielded. It outlasts a restart.
     pub fn contradicted_at(&self) -> Option<LogIndex> {
         self.record.contradicted_at
     }
 
-    pub fn set_contradicted(&mut self, index: LogIndex) {
-        (self.record.contradicted_at, self.is_unsaved) = (Some(index), true);
+    pub fn set_contradicted(&mut self, index: Option<LogIndex>) {
+        (self.record.contradicted_at, self.is_unsaved) = (index, true);
     }
 
     pub fn has_failed_load(&self) -> bool {
@@ -157,6 +214,7 @@ impl Histories {
 
     /// A record that should replace the stored one.
     pub fn take_unsaved(&mut self) -> Option<HistoryRecord> {
+        self.has_unsaved_change &= !self.is_unsaved;
         std::mem::take(&mut self.is_unsaved).then(|| self.record.clone())
     }
 }
@@ -164,6 +222,46 @@ impl Histories {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::replica::membership::admission::Change;
+    use crate::replica::membership::fixture::{commit, lineage, World};
+
+    #[test]
+    fn a_change_of_members_keeps_its_index_after_compaction_and_a_restart() {
+        let (mut histories, mut node) = (Histories::default(), World::new(0).lone_leader());
+        commit(&mut node);
+        histories.members_applied(&node, LogIndex(1));
+        assert!(!histories.has_changed_members_since(LogIndex(1), &node));
+
+        Change::Admit(lineage(7, 2).members[1]).propose(&mut node);
+        let entry = commit(&mut node).remove(0);
+        node.apply_change(&entry).unwrap();
+        histories.members_applied(&node, LogIndex(2));
+        histories.before_compaction();
+        // Without the record, only the log start bounds the index.
+        for (record, last) in [(histories.take_unsaved(), 2), (None, 9)] {
+            let mut restarted = Histories::resumed(record, &node);
+            restarted.members_applied(&node, LogIndex(9));
+            let has_changed = |index| restarted.has_changed_members_since(LogIndex(index), &node);
+            assert_eq!([last, last + 1].map(has_changed), [true, false]);
+        }
+    }
+
+    #[test]
+    fn a_snapshot_is_judged_by_the_history_that_its_source_had_when_it_sent_it() {
+        let mut node = World::new(0).lone_leader();
+        commit(&mut node);
+        let (id, source) = (SnapshotId { index: LogIndex(1), digest: 5 }, ProcessId(1));
+        let table = |term| TermTable { terms: Vec::new(), commit: (Term(term), LogIndex(1)) };
+        for (then, now, is_foreign) in [(1, 2, false), (2, 1, true)] {
+            let mut histories = Histories::default();
+            for term in [then, now] {
+                histories.set_peer(source, Some(&table(term)));
+                histories.set_snapshot(id, source);
+            }
+            histories.compare(&node, None);
+            assert_eq!(histories.is_foreign(id), is_foreign);
+        }
+    }
 
     #[test]
     fn a_term_belongs_to_a_leader_only_at_the_index_where_that_began_it() {

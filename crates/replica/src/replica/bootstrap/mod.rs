@@ -10,6 +10,7 @@
 //! - `hold.rs`: when a restored process may lead
 //! - `seniority.rs`: the age of the lineage, and the halt of an accidental one
 //! - `histories.rs`: whether a peer has another history of the same lineage
+//! - `fork.rs`: which of two histories yields
 //! - `notices.rs`: what the operator is told about lineages
 //!
 //! # Design
@@ -28,6 +29,7 @@
 
 mod coordinator;
 pub(super) mod evidence;
+mod fork;
 mod forming;
 mod histories;
 mod hold;
@@ -39,6 +41,7 @@ mod seniority;
 mod survivor;
 
 pub(super) use coordinator::{init_end, unformed, Bootstrap, Obstacle};
+pub(super) use fork::{Fork, RivalLeaders};
 pub(super) use forming::Progress;
 pub(super) use histories::Histories;
 pub(super) use hold::Hold;

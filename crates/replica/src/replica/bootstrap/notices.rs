@@ -12,6 +12,19 @@ pub const HALTED: &str = "halted: this lineage was bootstrapped by accident whil
     process with that shard's current file and an empty data directory. To keep this lineage \
     instead, stop the older shard and run mako-raft resume";
 
+pub const EXCLUDED: &str = "excluded: this replica has committed entries that contradict a \
+    leader's, and may have the only copy of acknowledged logs. Back it up first: stop it, and run \
+    mako-raft backup -r on its data directory. Then choose a history; see docs/recovery.md";
+
+/// These processes have another history, and this replica has not yielded to it.
+pub fn other_history(names: &[String]) -> String {
+    format!(
+        "this replica has committed entries that contradict those of {}. Back up both sides \
+         first, and then choose a history; see docs/recovery.md",
+        names.join(", ")
+    )
+}
+
 /// `mako-raft init` has reached a member.
 pub fn exists(lineage: u64) -> String {
     format!("the shard exists already, with lineage {lineage:016x}")

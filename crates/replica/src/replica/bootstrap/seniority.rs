@@ -14,7 +14,7 @@ use crate::types::introduction::{Creation, LineageRecord, Mandate};
 
 /// The first check may rest on responses from before the two lineages met, and the count is not in
 /// phase with that of raft-rs.
-const QUORUM_CHECKS: u64 = 3;
+pub(super) const QUORUM_CHECKS: u64 = 3;
 /// The age is stored whenever it has doubled, from this value on.
 const STORED_AGE_MS_MIN: u64 = 60_000;
 /// Monotonic clocks may differ in rate by one part in this many.

@@ -84,8 +84,8 @@ impl<'a> Survivor<'a> {
             return Err("this lineage is halted; to keep it, run mako-raft resume first".into());
         }
         if view.exclusion == Some(Exclusion::Contradicted) {
-            return Err("a leader has contradicted this replica's history; to continue from it, \
-                 back up its data directory and restore that backup"
+            return Err("a leader has contradicted this replica's history; to keep it, run \
+                 mako-raft resume first"
                 .into());
         }
         if view.exclusion == Some(Exclusion::Superseded) {

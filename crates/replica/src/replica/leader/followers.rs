@@ -436,7 +436,9 @@ impl Followers<'_> {
                 && health.database == DatabaseState::Speculative
                 && !advert.is_some_and(keeps_database),
             // A contradicted member follows no leader, and so sends no reports.
-            impediment: match peer.observations().is_some_and(|it| it.is_contradicted) {
+            impediment: match peer.has_other_history
+                || peer.observations().is_some_and(|it| it.is_contradicted)
+            {
                 true => Some(Shortfall::Contradicted),
                 false => report.judgement.and_then(Result::err),
             },

@@ -48,6 +48,8 @@ pub struct Peer {
     pub last_member: Option<MemberId>,
     /// What it said of itself, on this connection.
     pub standing: Option<Standing>,
+    /// That standing contradicts the committed history of this process, so its member id means nothing here.
+    pub has_other_history: bool,
     /// The last member table that it sent on this connection, and its lineage at that time.
     pub table: Option<(Option<u64>, Arc<MemberTable>)>,
     /// When its standing last came.
@@ -91,7 +93,7 @@ impl Peer {
     /// The member that the connected run is in the lineage with this id.
     pub fn member_in(&self, lineage: u64) -> Option<MemberId> {
         let (its, id) = self.standing.as_ref()?.member.as_ref()?;
-        (its.id == lineage).then_some(*id)
+        (its.id == lineage && !self.has_other_history).then_some(*id)
     }
 
     /// From its last standing on this connection. An earlier release sends none.

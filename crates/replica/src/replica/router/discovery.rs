@@ -6,6 +6,7 @@ use crate::ids::ProcessId;
 use crate::replica::bootstrap::{self, evidence, notices, Seniority};
 use crate::replica::lineage::Kinship;
 use crate::replica::membership::registry::pending;
+use crate::replica::membership::Exclusion;
 use crate::replica::message::Standing;
 use crate::replica::node::{validation, Node};
 use crate::replica::output::{Event, Severity};
@@ -19,14 +20,10 @@ impl Replica {
     /// What this process sends in an inquiry, whichever side has dialled.
     pub fn introduction(&self) -> Introduction {
         // The release of the process at the other end is not known.
-        let standing = Standing {
-            has_watermark: false,
-            host_format: 0,
-            observations: None,
-            ..self.standing()
-        };
+        let mut standing = Standing { has_watermark: false, host_format: 0, ..self.standing() };
+        let history = standing.observations.take().map(|it| it.history.clone());
         let table = self.registry.current().filter(|_| standing.member.is_some()).cloned();
-        Introduction { standing, table }
+        Introduction { standing, table, history }
     }
 
     /// Whether it takes part in a lineage that has begun, which even a refusal reveals.
@@ -35,18 +32,20 @@ impl Replica {
     }
 
     /// What the other side of an inquiry has sent. `from` need not be a peer.
-    pub fn introduced(&mut self, from: ProcessId, introduction: Introduction) {
-        let Introduction { standing, table } = introduction.clone();
+    pub fn introduced(&mut self, from: ProcessId, mut introduction: Introduction) {
+        introduction.history.take_if(|_| !self.shares_observations());
+        let Introduction { standing, table, .. } = introduction.clone();
         if let Some(Err(why)) = standing.member.as_ref().map(|(its, _)| validation::lineage(its)) {
             return self.refuse_message(from, why);
         }
-        self.contacts.record(from, introduction, self.now());
+        self.contacts.record(from, introduction.clone(), self.now());
         if let Some((table, (lineage, _))) = table.zip(standing.seat()) {
             if self.peers.get(from).is_some() {
                 self.take_peers_table(from, Some(lineage), &table);
             }
         }
         self.compare_lineages(from, &standing);
+        self.on_introduced_history(from, &introduction);
     }
 
     /// The result of an inquiry that [`crate::replica::output::Outputs::inquiries`] asked for.
@@ -230,13 +229,19 @@ impl Replica {
         Verdict::Pending(obstacle.unwrap_or_default())
     }
 
-    /// Lets a halted lineage serve again. It is never halted a second time.
+    /// Lets a halted lineage serve again, which is never halted a second time, or a replica that has
+    /// yielded to another history.
     ///
     /// # Errors
-    /// The lineage is not halted, or the other one is still alive.
+    /// Neither is the case, or the other lineage or history is still alive.
     pub fn lift_halt(&mut self) -> Result<(), String> {
+        if self.exclusion() == Some(Exclusion::Contradicted) {
+            return self.keep_own_history();
+        }
         let node = self.node().filter(|_| self.seniority.is_halted());
-        let node = node.ok_or("the lineage of this replica is not halted")?;
+        let node = node.ok_or(
+            "the lineage of this replica is not halted, and no other history has excluded it",
+        )?;
         if let Some((process, lineage)) = evidence::live_rival(node.lineage(), &self.view()) {
             return Err(format!(
                 "lineage {lineage:016x} is still alive on {process}; stop all of its processes, \

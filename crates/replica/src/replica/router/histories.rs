@@ -1,13 +1,15 @@
 //! Routes committed terms and the peers' histories to `bootstrap/histories.rs`, and isolates this
 //! replica from another history.
 
-use raft::eraftpb::{Entry, Message, MessageType};
+use raft::eraftpb::{Entry, Message};
 
 use super::Replica;
 use crate::ids::{LogIndex, ProcessId, Term};
+use crate::replica::bootstrap::Fork;
 use crate::replica::message::Standing;
 use crate::replica::output::{Event, Severity};
-use crate::types::lineage::history::TermStart;
+use crate::types::introduction::Introduction;
+use crate::types::lineage::history::{TermStart, TermTable};
 
 impl Replica {
     /// Called before each committed entry is applied. Returns whether it begins a term.
@@ -38,24 +40,70 @@ impl Replica {
         }
     }
 
+    /// Called after a change of members or a log start has been applied.
+    pub(super) fn note_members(&mut self, index: LogIndex) {
+        if let Some(node) = self.phase.node() {
+            self.histories.members_applied(node, index);
+        }
+    }
+
+    fn note_snapshot(&mut self) {
+        if let Some((id, source)) = self.policy().catalog.held().map(|it| (it.id, it.source)) {
+            self.histories.set_snapshot(id, source);
+        }
+    }
+
+    fn fork(&self) -> Option<Fork<'_>> {
+        Some(Fork { histories: &self.histories, node: self.node()?, view: self.view() })
+    }
+
     /// A standing precedes every Raft message and every snapshot on its link.
-    pub(super) fn on_history(&mut self, from: ProcessId, standing: &Standing) {
+    pub(super) fn on_history(
+        &mut self,
+        from: ProcessId,
+        standing: &Standing,
+        history: Option<&TermTable>,
+    ) {
+        // If the other history has forced a new cluster, the status must still ask for a backup.
+        if self.incarnation.is_superseded && self.histories.contradiction(from).is_some() {
+            return;
+        }
         let is_ours = standing.seat().map(|(lineage, _)| lineage) == self.lineage_id();
-        let observations = standing.observations.as_ref().filter(|_| is_ours);
-        self.histories.set_peer(from, observations.map(|it| &it.history));
+        self.note_snapshot();
+        self.histories.set_peer(from, history.filter(|_| is_ours));
         self.compare_histories();
-        // Otherwise the status would be 0 until this leader's next heartbeat.
-        let is_leader = standing.details.is_some_and(|it| it.quorum_checks.is_some());
-        if is_leader && self.histories.contradicted_at().is_none() {
-            self.leave_if_contradicted_by(from);
+        if let Some(index) = self.histories.contradiction(from) {
+            self.meet_other_history(from, standing, index);
+        }
+    }
+
+    /// An old copy refuses links from the members that were added later, so only inquiries reach it.
+    pub(super) fn on_introduced_history(&mut self, from: ProcessId, introduction: &Introduction) {
+        let Introduction { standing, history, .. } = introduction;
+        let Some(fork) = self.fork() else { return };
+        let Some(index) = fork.contradiction_of(introduction) else { return };
+        match self.peers.get(from) {
+            Some(peer) if peer.run.is_none() && !self.is_replaced_peer(from, standing) => {
+                self.on_history(from, standing, history.as_ref());
+            }
+            None if fork.heeds_stranger(from) => self.meet_other_history(from, standing, index),
+            _ => {}
         }
     }
 
     /// Called when either side has news, and so before this leader proposes logs in a new term.
     pub(super) fn compare_histories(&mut self) {
+        self.note_snapshot();
         let leader = self.leader_process();
         let Some(node) = self.phase.node() else { return };
         let news = self.histories.compare(node, leader);
+        for (process, peer) in self.peers.all_connected_mut() {
+            peer.has_other_history =
+                peer.standing.is_some() && self.histories.contradiction(process).is_some();
+        }
+        if news.iter().any(|&(peer, _)| Some(peer) == leader) {
+            self.step_down();
+        }
         if self.histories.take_new_terms() || !news.is_empty() {
             self.announce_observations();
         }
@@ -80,33 +128,43 @@ impl Replica {
         let held = self.policy().catalog.held().filter(|_| !self.is_excluded());
         held.zip(self.node()).is_some_and(|(held, node)| {
             let (term, index) = (held.manifest.start.term, held.id.index);
-            self.histories.contradiction(held.source).is_some_and(|at| at <= index)
-                || self.histories.excludes((term, index), node)
+            self.histories.is_foreign(held.id) || self.histories.excludes((term, index), node)
         })
     }
 
-    /// Returns whether the Raft message comes from another history, and must be dropped.
-    pub(super) fn is_from_other_history(&mut self, from: ProcessId, message: &Message) -> bool {
-        use MessageType::{MsgAppend, MsgHeartbeat, MsgSnapshot};
-        let is_other = self.histories.contradiction(from).is_some();
-        if is_other && matches!(message.get_msg_type(), MsgAppend | MsgHeartbeat | MsgSnapshot) {
-            self.leave_if_contradicted_by(from);
+    /// `from`, whose history differs at `index`, has just sent `standing`.
+    fn meet_other_history(&mut self, from: ProcessId, standing: &Standing, index: LogIndex) {
+        let is_undecided = self.histories.contradicted_at().is_none();
+        let Some(node) = self.phase.node().filter(|_| is_undecided) else { return };
+        if self.histories.has_changed_members_since(index, node) {
+            // The other leader's first append may have arrived before its term was committed.
+            self.host.resolve_conflict(|conflict| conflict >= index);
+        } else if self.rival_leaders.must_yield(node, from, standing) {
+            self.record_conflict(from, index);
+            self.set_contradicted(Some(index));
         }
-        is_other
     }
 
-    /// `from` says that it leads.
-    fn leave_if_contradicted_by(&mut self, from: ProcessId) {
-        let Some(index) = self.histories.contradiction(from) else { return };
-        // While this history has a leader too, the sender may just not know that it was deposed.
-        if self.leader_process().is_none_or(|leader| leader == from) {
-            self.histories.set_contradicted(index);
-            self.record_conflict(from, index);
-            self.store_history();
-            self.step_down();
-            self.poll_snapshots();
-            self.announce_standing();
-        }
+    /// Fails while another history has a leader or can elect one.
+    pub(super) fn check_choice_of_history(&self) -> Result<(), String> {
+        self.fork().map_or(Ok(()), |fork| fork.check_choice())
+    }
+
+    /// The operator has chosen the history of this excluded replica.
+    pub(super) fn keep_own_history(&mut self) -> Result<(), String> {
+        self.check_choice_of_history()?;
+        self.log(Severity::Warning, "the operator has chosen the history of this replica");
+        self.host.resolve_conflict(|_| true);
+        self.set_contradicted(None);
+        Ok(())
+    }
+
+    fn set_contradicted(&mut self, index: Option<LogIndex>) {
+        self.histories.set_contradicted(index);
+        self.store_history();
+        self.step_down();
+        self.poll_snapshots();
+        self.announce_standing();
     }
 
     /// Notices a leader whose log lacks entries that are committed here. That leader's own entries

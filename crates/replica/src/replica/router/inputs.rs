@@ -250,6 +250,10 @@ impl Replica {
     /// A message from the connected incarnation of `from`. Those of other processes are ignored.
     pub fn receive(&mut self, from: ProcessId, mut message: PeerMessage) {
         let (now, moment) = (self.now(), self.clock.moment());
+        let has_other_history = self.peers.get(from).is_some_and(|it| it.has_other_history);
+        if has_other_history && !matches!(message, PeerMessage::Standing(_)) {
+            return;
+        }
         self.reads().into_iter().for_each(|mut reads| reads.take_round(from, &mut message));
         let Some(peer) = self.peers.connected_mut(from) else { return };
         peer.heard = Some(now);
@@ -291,7 +295,6 @@ impl Replica {
         if self.is_excluded()
             || self.lineage_id() != Some(lineage)
             || sender.map(MemberId::get) != Some(message.from)
-            || self.is_from_other_history(from, &message)
         {
             return;
         }

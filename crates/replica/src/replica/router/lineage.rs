@@ -177,7 +177,8 @@ impl Replica {
         if self.is_replaced_peer(from, &standing) {
             self.peer_down(from);
             self.out.events.push(Event::Disconnect(from));
-            return self.introduced(from, Introduction { standing, table: None });
+            let history = standing.observations.as_ref().map(|it| it.history.clone());
+            return self.introduced(from, Introduction { standing, table: None, history });
         }
         let Some(peer) = self.peers.connected_mut(from) else { return };
         let is_first = peer.standing.replace(standing.clone()).is_none();
@@ -192,7 +193,7 @@ impl Replica {
         }
         self.contacts.forget(from, standing.address());
         self.compare_lineages(from, &standing);
-        self.on_history(from, &standing);
+        self.on_history(from, &standing, standing.observations.as_ref().map(|it| &it.history));
         let Some((theirs, _)) = standing.member.filter(|_| self.node().is_none()) else { return };
         let named = theirs.member_of(self.config.me, self.config.run);
         if let Some(id) = named.filter(|&id| self.accepts_seat(from, &theirs, id)) {
@@ -299,6 +300,7 @@ impl Replica {
     pub fn could_restore_alone(&self) -> Result<(), String> {
         let survivor = self.survivor()?;
         survivor.check()?;
+        self.check_choice_of_history()?;
         let node = survivor.node;
         if node.has_ready(self.applying()) || self.config.durable && !node.is_persisted() {
             return Err("the replica is still processing its log; ask again".into());

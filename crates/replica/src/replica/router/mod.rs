@@ -48,7 +48,9 @@ use crate::ids::{Level, ProcessId, Time};
 use crate::types::cluster::ClusterStatus;
 use crate::types::rate_limiter::Reminders;
 
-use super::bootstrap::{self, Bootstrap, Histories, Hold, Identity, QuorumWatch, Seniority};
+use super::bootstrap::{
+    self, Bootstrap, Histories, Hold, Identity, QuorumWatch, RivalLeaders, Seniority,
+};
 use super::cluster::{Cluster, Relocation, ShardLinks};
 use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
 use super::digest::Checks;
@@ -131,6 +133,7 @@ pub struct Replica {
     seniority: Seniority,
     hold: Option<Hold>,
     histories: Histories,
+    rival_leaders: RivalLeaders,
     reporter: Reporter,
     /// As of the last tick.
     link_report: LinkReport,
@@ -191,6 +194,7 @@ impl Replica {
             seniority: Seniority::default(),
             hold: None,
             histories: Histories::default(),
+            rival_leaders: RivalLeaders::default(),
             reporter: Reporter::new(now),
             link_report: LinkReport::default(),
             election: Election::new(&config.timing, now),
@@ -335,6 +339,7 @@ impl Replica {
         status::View {
             shard: self.view(),
             phase: &self.phase,
+            histories: &self.histories,
             followers: self.followers(),
             role: self.role(),
             dispatcher: &self.dispatcher,

@@ -312,9 +312,7 @@ impl Replica {
 
     pub(super) fn on_snapshot_message(&mut self, from: ProcessId, mut message: PeerMessage) {
         let Some(own) = self.lineage_id() else { return };
-        if self.peers.get(from).is_none_or(|peer| peer.is_foreign_to(own))
-            || self.histories.contradiction(from).is_some()
-        {
+        if self.peers.get(from).is_none_or(|peer| peer.is_foreign_to(own)) {
             return;
         }
         self.count_snapshot_step(from, &message, windows::Direction::Received);
@@ -365,12 +363,11 @@ impl Replica {
     /// Called on each tick of a member.
     pub(super) fn tick_snapshots(&mut self) {
         let Some(lineage) = self.lineage_id() else { return };
-        let (mut current, level2) = if self.host.uses_backlog() {
+        let (current, level2) = if self.host.uses_backlog() {
             snapshot::partners(&self.peers, lineage, self.config.levels)
         } else {
             Default::default()
         };
-        current.retain(|&peer| self.histories.contradiction(peer).is_none());
         self.dispatcher.allow_retry();
         let may_raise = self.host.has_snapshots()
             && self.leads_below(Level::EPOCHS)
@@ -562,6 +559,8 @@ impl Replica {
             self.remind("retention", "", Severity::Warning, text);
         }
         let Some(index) = target else { return };
+        self.histories.before_compaction();
+        self.store_history();
         for Laggard { process, .. } in
             dropped.iter().filter(|it| (view.entries_after..index).contains(&it.matched))
         {

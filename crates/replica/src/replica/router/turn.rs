@@ -286,6 +286,7 @@ impl Replica {
         self.dispatcher.begin_entry(entry, is_in_memory && self.replays_locally());
         if entry.get_entry_type() == EntryType::EntryConfChangeV2 {
             self.phase.node_mut().ok_or("applying without a node")?.apply_change(entry)?;
+            self.note_members(index);
             self.observe_role();
         } else {
             match self.dispatcher.apply(entry, is_in_memory, self.release_rule())? {
@@ -323,6 +324,7 @@ impl Replica {
         let has_lost = self.dispatcher.restart(start, &mut self.out);
         self.note_loss(has_lost);
         self.host.log_restarted();
+        self.note_members(start.index);
         self.own_progress = Default::default();
         self.history.keep_after(None);
         self.checks.log_restarted(start.checks);

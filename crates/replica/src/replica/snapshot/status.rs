@@ -63,8 +63,8 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
         }
         _ if database.conflict().is_some() => {
             "this replica has committed entries that contradict the leader's, so another replica was \
-             started from an old copy or has lost synced writes. Back up this one if its logs \
-             matter, and restart it with an empty data directory"
+             started from an old copy or has lost synced writes. Back up both sides first, and \
+             then choose a history; see docs/recovery.md"
         }
         _ if policy.could_replay_instead(view) => {
             "the host cannot load the stored snapshot, but the Raft log is complete: restart this \

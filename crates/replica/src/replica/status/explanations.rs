@@ -68,6 +68,11 @@ pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
 
 /// What is waited for, and what the operator can do.
 pub fn explain(view: &View, what: WaitsFor, lasted_ms: u64) -> String {
+    // The usual remedies for these would discard data.
+    let is_stranded = view.shard.exclusion.is_some() || what == WaitsFor::Majority;
+    if let Some(advice) = explain_contradiction(view).filter(|_| is_stranded) {
+        return advice;
+    }
     if let Some(exclusion) = view.shard.exclusion {
         return explain_exclusion(view, exclusion).to_owned();
     }
@@ -78,6 +83,15 @@ pub fn explain(view: &View, what: WaitsFor, lasted_ms: u64) -> String {
         (_, Some(node)) => explain_member(view, what, node, lasted_ms),
         (None, None) => String::new(),
     }
+}
+
+/// What to do about another history of this lineage, if one is known.
+pub fn explain_contradiction(view: &View) -> Option<String> {
+    let contradiction = view.fork()?.report()?;
+    Some(match contradiction.is_excluded {
+        true => notices::EXCLUDED.to_owned(),
+        false => notices::other_history(&contradiction.others),
+    })
 }
 
 fn explain_exclusion(view: &View, exclusion: Exclusion) -> &'static str {
@@ -112,11 +126,7 @@ fn explain_exclusion(view: &View, exclusion: Exclusion) -> &'static str {
              restart it without its data directory to join that generation"
         }
         Exclusion::Halted => notices::HALTED,
-        Exclusion::Contradicted => {
-            "this replica has committed entries that contradict the leader's, so another replica was \
-             started from an old copy or has lost synced writes. Back up this one if its logs \
-             matter, and restart it with an empty data directory"
-        }
+        Exclusion::Contradicted => notices::EXCLUDED,
     }
 }
 

@@ -28,6 +28,7 @@ pub fn report(view: &View) -> Status {
         lost_accepted: view.snapshots.database.has_lost_logs(),
         waits_for: waits_for(view),
         advice: advice(view),
+        contradiction: view.fork().and_then(|it| it.report()),
         leaving: shard.is_leaving,
         restored: view.has_forced_new_cluster,
         absent: followers.map(|it| it.leading.absent.members()).unwrap_or_default(),

@@ -1,5 +1,6 @@
 //! Read-only access to the components whose state the operator sees.
 
+use crate::replica::bootstrap::{Fork, Histories};
 use crate::replica::host::Impediments;
 use crate::replica::leader::Followers;
 use crate::replica::logs::dispatcher::Dispatcher;
@@ -12,6 +13,7 @@ use crate::replica::{membership, snapshot};
 pub struct View<'a> {
     pub shard: membership::View<'a>,
     pub phase: &'a Phase,
+    pub histories: &'a Histories,
     /// `None` unless the replica leads.
     pub followers: Option<Followers<'a>>,
     pub role: Role,
@@ -35,4 +37,10 @@ pub struct View<'a> {
     pub has_stalled_disk: bool,
     /// It still leaves the first campaign to another process.
     pub awaits_first_campaign: bool,
+}
+
+impl View<'_> {
+    pub(super) fn fork(&self) -> Option<Fork<'_>> {
+        Some(Fork { histories: self.histories, node: self.phase.node()?, view: self.shard })
+    }
 }

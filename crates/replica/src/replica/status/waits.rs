@@ -8,7 +8,7 @@ use crate::replica::output::{Severity, WaitsFor};
 use crate::replica::phase::Phase;
 use crate::types::rate_limiter::Reminders;
 
-use super::explanations::{explain, may_have_lost_majority, patience_ms};
+use super::explanations::{explain, explain_contradiction, may_have_lost_majority, patience_ms};
 use super::view::View;
 
 pub fn waits_for(view: &View) -> WaitsFor {
@@ -38,14 +38,15 @@ pub fn waits_for(view: &View) -> WaitsFor {
     }
 }
 
-/// If this process is outside the serving shard, or has lost its majority: what it waits for, and
-/// what the operator can do.
+/// If this process is outside the serving shard, has lost its majority or knows of another history:
+/// what it waits for, and what the operator can do.
 pub fn advice(view: &View) -> Option<String> {
     let what = waits_for(view);
     let is_outside =
         view.phase.bootstrap().is_some() || matches!(what, WaitsFor::Restart | WaitsFor::Shutdown);
     let is_stranded = what == WaitsFor::Majority && may_have_lost_majority(view);
-    (is_outside || is_stranded).then(|| explain(view, what, 0))
+    explain_contradiction(view)
+        .or_else(|| (is_outside || is_stranded).then(|| explain(view, what, 0)))
 }
 
 fn member_waits_for(node: &Node, view: &View) -> WaitsFor {
