@@ -1,6 +1,7 @@
 //! The command with a shard that was made by the `Builder`.
 
 mod histories;
+mod levels;
 mod takeovers;
 
 use std::io::{self, Read, Write};

@@ -44,10 +44,25 @@ impl Replica {
     }
 
     /// The disk fills while a member keeps the shard below the level of checkpoints.
-    fn explain_missing_compaction(&mut self) {
+    fn is_compaction_held_back(&self) -> bool {
         let level = Level::LOG_STARTS;
-        let is_due =
-            self.leads_below(level) && self.config.levels.know(level) && self.will_compact();
+        self.leads_below(level)
+            && self.config.levels.know(level)
+            && self.will_compact()
+            && !self.all_support(level)
+    }
+
+    /// A member that has been down since this process started may run the first release.
+    pub(super) fn compaction_advice(&self) -> Option<&'static str> {
+        self.is_compaction_held_back().then_some(
+            "the Raft log cannot be compacted until every member has offered level 1, so the disk \
+             will fill up: start or remove any member that is down, upgrade the others, and remove \
+             raft.level_max",
+        )
+    }
+
+    fn explain_missing_compaction(&mut self) {
+        let (level, is_due) = (Level::LOG_STARTS, self.is_compaction_held_back());
         let led_ms = self.leading.as_ref().filter(|_| is_due).map(|it| it.led_ms(self.now()));
         if led_ms < Some(self.config.timing.absent_ms) {
             return;

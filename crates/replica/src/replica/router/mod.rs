@@ -247,6 +247,7 @@ impl Replica {
         if status.commit == status.last && cluster.as_ref().is_some_and(awaits_other) {
             status.stalls.clear();
         }
+        status.snapshot.advice = status.snapshot.advice.or_else(|| self.compaction_advice());
         Status {
             watermark,
             check: self.check_status(),

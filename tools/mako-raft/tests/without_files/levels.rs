@@ -1,0 +1,38 @@
+//! A shard restarts at level 0 while one member is down.
+
+use std::sync::Arc;
+
+use harness::shard::{shut_down, start_shard, wait_for_voters, IgnoresLogs, Layout, NAMES};
+use harness::wait::eventually;
+use harness::SOON;
+
+use super::until;
+
+#[test]
+fn the_status_warns_while_a_missing_member_prevents_compaction() {
+    let layout = Layout::new();
+    let start = |name| {
+        let builder = layout.one_of(name, &NAMES).data_dir(layout.path(name));
+        start_shard(&builder.set("log_disk_bytes", "1MiB"), Arc::new(IgnoresLogs))
+    };
+    let all = NAMES.map(start);
+    eventually(|| all[0].submit(0, b"first")?.wait_timeout(SOON));
+    all.iter().for_each(|it| wait_for_voters(it, &NAMES));
+    shut_down(&all);
+
+    let [a, b] = ["a", "b"].map(start);
+    for _ in 0..8 {
+        eventually(|| a.submit(0, &vec![7; 256 << 10])?.wait_timeout(SOON));
+    }
+    until(&layout, 3, "status -f a", "the Raft log cannot be compacted");
+
+    let c = start("c");
+    eventually(|| {
+        let report = a.report();
+        let is_raised = report.replica.as_ref().is_some_and(|it| it.level >= Some(1));
+        (is_raised && report.problems.iter().all(|it| !it.contains("compacted")))
+            .then_some(())
+            .ok_or(report.problems)
+    });
+    shut_down([&a, &b, &c]);
+}
