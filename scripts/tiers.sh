@@ -6,6 +6,7 @@ long_rust_tests=(
   profiles::whole_ranges::
   slow_hosts::a_message_waits_
   profiles::a_calm_shard
+  profiles::old_members_reach
   profiles::every_rare_situation
   page::the_page_
   remote::table::a_cluster_

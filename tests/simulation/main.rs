@@ -13,6 +13,7 @@ mod histories;
 mod lasting_faults;
 mod loaded_links;
 mod long_ways;
+mod old_members;
 mod profiles;
 mod promises;
 mod recoveries;

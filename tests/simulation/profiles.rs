@@ -90,6 +90,22 @@ fn a_calm_shard_loses_nothing() {
 }
 
 #[test]
+fn old_members_reach_every_outcome() {
+    use Count::{ForkBesideLeader, ForkDecided, ForkUndecided, HistoryResumed};
+    let without = "careless,reckless,lasting-faults,take-away,heavy-load,roll-back";
+    let mut missing = vec![ForkBesideLeader, ForkDecided, ForkUndecided, HistoryResumed];
+    for seed in 1_000..1_090 {
+        let request = Request::new(seed, Profile::Durable).tuned("discovery,old-members", without);
+        let coverage = passed(run(request, Detail::Nothing)).coverage;
+        missing.retain(|&it| coverage.of(it) == 0);
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("no seed reaches {missing:?}");
+}
+
+#[test]
 fn a_seed_always_has_the_same_trace() {
     for (seed, profile) in
         [(5, Profile::Default), (2, Profile::Careless), (3, Profile::Bank), (4, Profile::Cluster)]

@@ -103,6 +103,10 @@ table! {
         PromiseTested "replicas taken away with permission",
         CoreTested "working cores that served",
         LossWatched "losses that were not hidden",
+        ForkBesideLeader "old copies that led beside a running leader",
+        ForkDecided "forks that the changed members won",
+        ForkUndecided "forks that were left to the operator",
+        HistoryResumed "excluded replicas that were resumed",
     }
 }
 

@@ -91,6 +91,10 @@ pub fn play(world: &mut World) -> Checked {
         return Ok(());
     }
     recovery::finish(world)?;
+    if world.cx.plan.faults.has(Fault::OldMembers) && world.cx.is_audited {
+        let has_struck = faults::old_members::strike(world)?;
+        world.cx.exempt_if(!has_struck, Exemption::NoChangeOfMembers);
+    }
     let is_exempt = world.cx.exemptions().iter().any(|it| it.row().skips_audit);
     ensure(world.cx.is_audited || is_exempt, "only an exemption skips the final audit", || {
         world.summary()

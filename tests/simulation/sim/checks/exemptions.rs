@@ -101,6 +101,10 @@ table! {
             &[("force", 3)],
             "a survivor may refuse force-new-cluster, because it lacks committed logs",
         ),
+        NoChangeOfMembers "no-change-of-members" => partial(
+            &[("old-members", 30)],
+            "no old copies were restored, because too few databases were left to change the members",
+        ),
 
         // A working core.
 

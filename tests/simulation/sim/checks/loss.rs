@@ -11,7 +11,8 @@ pub const LOSS_IS_NOT_HIDDEN: &str = "lost data is never hidden";
 /// Two replicas have compared their logs once they have been connected for this long.
 const DETECTION_US: u64 = 3_000_000;
 
-/// Runs for every shard at every poll. Only the operator ends a contradiction, by replacing a disk.
+/// Runs for every shard at every poll. Only the operator ends a contradiction, by replacing the
+/// disks of one side.
 pub(super) fn check(world: &mut World, shard: usize) -> Checked {
     let has_lost_acknowledged = world.cx.shards[shard].has_lost_acknowledged;
     if world.cx.shards[shard].log.must_agree() && !has_lost_acknowledged {
@@ -31,13 +32,17 @@ pub(super) fn check(world: &mut World, shard: usize) -> Checked {
         // A deposed leader that has not noticed yet appends entries which will never commit.
         let is_superseded = |&index: &u64| index > commit && own.written_term(index) > Some(term);
         let entry = own.contradicts(leaders).filter(|it| is_visible(it) && !is_superseded(it));
-        if entry.is_some()
-            && !std::mem::replace(&mut world.machines[id].storage.disk.has_contradicted, true)
-        {
+        let found = entry.and_then(|index| Some((index, leaders.digest_at(index)?)));
+        let remains = |&(index, digest): &(u64, u64)| {
+            let mut members = world.members(shard).into_iter();
+            members.any(|it| world.machines[it].disk().digest_at(index) == Some(digest))
+        };
+        let known = own.contradicted.filter(remains);
+        world.machines[id].storage.disk.contradicted = known.or(found);
+        if known.is_none() && found.is_some() {
             world.cx.tell(id, || format!("has committed entry {entry:?}, which contradicts p{at}"));
         }
-        let Some(life) = world.awake(id).filter(|_| world.machines[id].disk().has_contradicted)
-        else {
+        let Some(life) = world.awake(id).filter(|_| known.or(found).is_some()) else {
             continue;
         };
         let started_us = life.seen.started_us.max(world.lives[leader].seen.started_us);

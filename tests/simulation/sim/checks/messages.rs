@@ -18,14 +18,25 @@ fn descends_from(standing: &Standing, lineage: Option<u64>) -> bool {
     standing.member.iter().flat_map(|(it, _)| &it.ancestors).any(|&it| lineage == Some(it))
 }
 
-/// An inquiry may reveal a later generation before any link does.
-pub fn note_introduction(life: &mut Process, standing: &Standing) {
-    life.threads.intakes.account.knew_other_leader |= descends_from(standing, life.lineage);
+/// The leader of another history sends no Raft messages, so only its standing reveals it.
+fn may_lead_other_history(standing: &Standing, life: &Process, cx: &Context) -> bool {
+    !cx.shards[life.shard].log.must_agree()
+        && standing.seat().map(|it| it.0) == life.lineage
+        && standing.details.is_some_and(|it| it.quorum_checks.is_some())
+}
+
+/// An inquiry may reveal a later generation or another history before any link does.
+pub fn note_introduction(life: &mut Process, standing: &Standing, cx: &Context) {
+    let is_other =
+        descends_from(standing, life.lineage) || may_lead_other_history(standing, life, cx);
+    life.threads.intakes.account.knew_other_leader |= is_other;
 }
 
 /// A leadership may come and go within one turn, so the replica's events do not show all of them.
 pub fn note_arrival(life: &mut Process, from: ProcessId, message: &PeerMessage, cx: &Context) {
     life.holdings.hears(from, message, cx.now());
+    let is_rival =
+        matches!(message, PeerMessage::Standing(it) if may_lead_other_history(it, life, cx));
     let account = &mut life.threads.intakes.account;
     match message {
         PeerMessage::Raft(_, message) => {
@@ -41,7 +52,7 @@ pub fn note_arrival(life: &mut Process, from: ProcessId, message: &PeerMessage, 
             // Two lineages may have given one id to different machines, and a stranger has no say.
             let is_stranger = life.table.has_replaced(from, standing.address(), None);
             life.seen.met_descendant |= !is_stranger && descends_from(standing, life.lineage);
-            account.knew_other_leader |= life.seen.met_descendant;
+            account.knew_other_leader |= life.seen.met_descendant || is_rival;
             life.seen.old_hosts.remove(&from);
             let votes = life.table.get(from).is_some_and(|it| it.is_voter()) && !standing.leaving;
             if votes && life.seen.peers.get(&from) == Some(&Software::OLD_HOST) {

@@ -118,6 +118,9 @@ table! {
         PowerCut "power-cut" => often(300, disks::cut_power).needs(&[Unsynced]).excludes(&[MixedDisks, HostFiles, Careless]),
         /// A majority of a shard returns from old copies. This ends the run.
         RollBack "roll-back" => often(60, |_, _| Ok(false)).needs(&[Disks]).excludes(&[MixedDisks, HostFiles, Reckless]),
+        /// After the final audit, a majority returns from copies that predate a change of members.
+        OldMembers "old-members" =>
+            often(80, |_, _| Ok(false)).needs(&[Disks, Discovery]).excludes(&[MixedDisks, Reckless]),
         SnapshotDamage "snapshot-damage" => often(300, disks::damage_snapshot).needs(&[Disks, Snapshots]),
         /// The newest segment loses its end.
         ShortLog "short-log" => often(100, disks::cut_log_short).needs(&[Disks]).excludes(&[Unsynced, Reckless]),

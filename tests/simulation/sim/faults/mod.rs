@@ -3,6 +3,7 @@
 //! - `kinds.rs`: the table of all faults. Read this first
 //! - `links.rs`, `processes.rs`, `disks.rs`, `hosts.rs`: faults of one part
 //! - `aimed.rs`, `courses.rs`: faults that wait for a moment, or follow a script
+//! - `old_members.rs`: copies from before a change of members
 //!
 //! The operator's commands are in the same table, and their code is in `operator/`.
 
@@ -12,6 +13,7 @@ pub mod disks;
 pub mod hosts;
 mod kinds;
 pub mod links;
+pub mod old_members;
 pub mod processes;
 pub mod staging;
 
@@ -147,7 +149,8 @@ impl World {
 /// The phase of a run in which faults strike.
 pub fn inject(world: &mut World) -> Checked {
     let plan = &world.cx.plan;
-    let mut faults: Vec<Fault> = plan.faults.without(Fault::RollBack).iter().collect();
+    let mut faults: Vec<Fault> =
+        plan.faults.without(Fault::RollBack).without(Fault::OldMembers).iter().collect();
     let mut favoured: Vec<Fault> =
         faults.iter().copied().filter(|&it| plan.request.favours(it)).collect();
     let (mut left_us, gap_us) = (1_000 * plan.faults_ms, 1_000 * plan.fault_gap_ms);

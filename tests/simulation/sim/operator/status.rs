@@ -24,6 +24,15 @@ pub fn problem(world: &World, shard: usize) -> String {
     format!("{:?}", verdict::health(&ask(world, shard)))
 }
 
+/// The replicas that the status tells the operator to back up, because their histories differ.
+pub fn to_back_up(world: &World, shard: usize) -> Vec<MachineId> {
+    let fork = verdict::Fork::find(&ask(world, shard));
+    let is_named = |&id: &MachineId| {
+        fork.iter().flat_map(verdict::Fork::replicas).any(|it| it == world.machines[id].name)
+    };
+    world.members(shard).into_iter().filter(is_named).collect()
+}
+
 /// `mako-raft status --can-stop`.
 pub fn allows_stop(world: &World, id: MachineId) -> bool {
     let machine = &world.machines[id];

@@ -57,7 +57,7 @@ table! {
         Rescue "rescue" => focus(&[(Watermark, 200), (SmallLog, 200), (FewVoters, 0)], &[(Force, 1_000)], 500),
         OldCopy "old-copy" => focus(
             &[(Disks, 1_000), (MixedDisks, 0), (Unsynced, 500), (HostFiles, 0), (Cluster, 150)],
-            &[(OldCopy, 1_000), (PowerCut, 1_000), (RollBack, 300)],
+            &[(OldCopy, 1_000), (PowerCut, 1_000), (RollBack, 300), (OldMembers, 500)],
             400,
         ),
         Replaced "replaced" => focus(

@@ -423,7 +423,7 @@ impl Process {
                 self.replica.receive(from, message);
             }
             Input::Introduced(from, introduction) => {
-                messages::note_introduction(self, &introduction.standing);
+                messages::note_introduction(self, &introduction.standing, cx);
                 self.replica.introduced(from, *introduction);
             }
             Input::InquiryEnded(peer, presence) => replica.inquiry_ended(peer, presence),

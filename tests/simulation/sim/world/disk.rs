@@ -67,8 +67,8 @@ pub struct Disk {
     written: Safe,
     /// A digest of each entry that was written, by index.
     entries: BTreeMap<u64, u64>,
-    /// Its committed entries have contradicted a leader's.
-    pub has_contradicted: bool,
+    /// The index and the digest of a leader's entry that its committed entries have contradicted.
+    pub contradicted: Option<(u64, u64)>,
     /// The file beside the Raft log.
     pub history: Option<HistoryRecord>,
     /// Files of the host's own: through which slot they have each partition.
@@ -315,6 +315,20 @@ impl Disk {
             .filter(|_| self.lineage() == other.lineage())
             .find(differs)
             .map(|(&index, _)| index)
+    }
+
+    pub fn digest_at(&self, index: u64) -> Option<u64> {
+        self.entries.get(&index).copied()
+    }
+
+    /// The index and the digest of each entry that it has written and knows to be committed.
+    pub fn committed_entries(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
+        self.entries().take_while(|it| it.0 <= self.written.hard_state.commit)
+    }
+
+    /// The same for all entries, including those that were compacted into its snapshot.
+    pub fn entries(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
+        self.entries.iter().map(|(&index, &digest)| (index, digest))
     }
 
     /// The log writer appends everything through this write. Returns the number of compactions, or the disk's error.

@@ -80,6 +80,11 @@ impl Storage {
         self.previous = at_us.map(|at| (previous, at + SAVE_US));
     }
 
+    /// A copy of the whole volume.
+    pub fn copy(&self) -> Self {
+        Self { disk: self.disk.copy(), table: self.table.clone(), previous: None, ..*self }
+    }
+
     pub fn crash(&mut self, now_us: u64) {
         if let Some((table, _)) = self.previous.take().filter(|&(_, until)| now_us < until) {
             self.table = table;
