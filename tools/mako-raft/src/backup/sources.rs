@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use mako_raft::backup::{self, Freshness};
 use mako_raft::shard::report::Report;
-use mako_raft::shard::verdict::reached;
+use mako_raft::shard::verdict::{reached, Fork};
 
 use crate::cluster::in_parallel;
 use crate::replicas::{is_in_live_shard, Answers, Observed, Replicas, Target, Timeout};
@@ -103,14 +103,13 @@ fn rank(status: &Report) -> (bool, bool, Option<u64>) {
 
 /// Either side of a split or a contradiction may hold acknowledged logs.
 fn dispute(answers: &Answers<'_>) -> Option<&'static str> {
-    let statuses = || reached(answers).map(|(_, it)| it);
+    let statuses = reached(answers).map(|(_, it)| it);
     let mut lineages: Vec<_> =
-        statuses().filter(|it| is_in_live_shard(it)).map(Report::lineage).collect();
+        statuses.filter(|it| is_in_live_shard(it)).map(Report::lineage).collect();
     lineages.dedup();
     if lineages.len() > 1 {
         return Some("several lineages have a leader; see mako-raft status");
     }
-    statuses()
-        .any(is_contradicted)
-        .then_some("the replicas' histories contradict each other; see mako-raft status")
+    Fork::find(answers)
+        .map(|_| "the replicas' histories contradict each other; see mako-raft status")
 }

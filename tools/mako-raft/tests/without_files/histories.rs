@@ -65,6 +65,7 @@ fn the_later_members_win_and_the_operator_can_still_choose_the_founder() {
     append(&[&a], "forked ");
     let b = start_with(&layout, "b", &table);
     until(&layout, 4, "status -f a", "The history of a contradicts that of b. The committed");
+    until(&layout, 0, "backup -f a -o early.backup", "histories contradict each other");
     let c = start_with(&layout, "c", &table);
     until(&layout, 1, "status -f a", "contradicts that of b, c. Excluded: a.");
     until(&layout, 4, "status -f b", "First back up");
