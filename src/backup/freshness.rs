@@ -24,7 +24,7 @@ pub struct Confirmation {
     pub commit: LogIndex,
     /// The last entry that a backup would include, or 0.
     pub reach: LogIndex,
-    /// Why the replica cannot ask the leader, or nothing.
+    /// Why the replica can obtain no confirmation, or nothing.
     pub obstacle: String,
 }
 

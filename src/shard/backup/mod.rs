@@ -160,11 +160,14 @@ fn confirmation(instance: &Instance, request: u64) -> Result<Confirmation, Strin
     ask(&instance.runtime, move |replica| {
         let (status, commit) = (replica.status(), replica.confirmed_commit(request));
         backup::check_member(&name, Some(status.role_kind), status.snapshot.conflict.is_some())?;
+        // A leader that was started from an old copy may be its own quorum.
+        let dispute = status.contradiction.map(|_| "the replicas' histories contradict each other");
+        let obstacle = commit.err().map(|it| it.to_string()).or(dispute.map(str::to_owned));
         Ok(Confirmation {
             lineage: replica.holdings().map_or(0, |it| it.lineage),
             commit: commit.ok().flatten().unwrap_or_default(),
             reach: replica.backup_reach().unwrap_or_default(),
-            obstacle: commit.err().map(|it| it.to_string()).unwrap_or_default(),
+            obstacle: obstacle.unwrap_or_default(),
         })
     })?
 }
