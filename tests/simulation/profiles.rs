@@ -62,7 +62,7 @@ macro_rules! profiles {
 // A seed draws the same features in every profile that allows them, so the ranges differ.
 profiles! {
     anything_together: Default, 0..40, Takeover, Load, Compaction, CoreTested, PromiseTested;
-    logs_in_memory: Memory, 40..60, Lost, Load, Read, Compressed;
+    logs_in_memory: Memory, 40..60, Lost, Load, Read, ConfirmedCommit, Compressed;
     logs_on_disk: Durable, 70..100, Compaction, ReplaySkipped, DamageFound;
     more_is_lost_than_a_shard_tolerates: Reckless, 100..140, ForcedCluster, Lost;
     a_survivor_forces_a_new_cluster: Rescue, 140..165, ForcedCluster;

@@ -55,6 +55,7 @@ table! {
         DependentSnapshot "snapshots that need later entries",
         SoleVoterReloads "reloads of a sole voter",
         Read "read barriers",
+        ConfirmedCommit "commit indexes confirmed for a backup",
         EqualCheck "checks that agreed",
         Outvoting "checks that outvoted a replica",
         UndecidedCheck "checks that outvoted nobody",

@@ -135,6 +135,7 @@ pub fn after_turn(world: &mut World, id: LifeId, is_observed: bool) -> Checked {
         return Ok(());
     }
     outputs::check_status(world, id)?;
+    reads::check_confirmation(world, id)?;
     completeness::track(world, id);
     databases::check(world, id)?;
     snapshots::check_database(world, id)?;

@@ -1,7 +1,9 @@
-//! A read barrier does not end before the earlier commits are in the database.
+//! A read barrier does not end before the earlier commits are in the database, and the commit index
+//! that is confirmed for a backup includes them.
 
 use std::collections::BTreeMap;
 
+use mako_raft::ids::LogIndex;
 use mako_raft::types::read::ReadError;
 
 use super::audit::Settled;
@@ -18,8 +20,18 @@ struct Required {
     transactions: Settled,
 }
 
+/// A backup's request for a confirmed commit index.
+#[derive(Clone, Copy)]
+struct Confirmation {
+    request: u64,
+    lineage: u64,
+    /// The highest commit index of any replica when the request began.
+    committed: LogIndex,
+}
+
 #[derive(Default)]
 pub struct Reads {
+    confirmation: Option<Confirmation>,
     open: BTreeMap<u64, Required>,
     pub errors: Vec<ReadError>,
 }
@@ -31,7 +43,7 @@ impl Reads {
     }
 }
 
-/// Starts a read barrier, if a member runs on `machine`.
+/// Starts a read barrier and a confirmation, if a member runs on `machine`.
 pub fn start(world: &mut World, machine: MachineId) {
     let Some(life) = world.awake(machine) else { return };
     let (id, shard, Some(lineage)) = (life.id, world.shard_of(life), life.lineage) else { return };
@@ -43,9 +55,33 @@ pub fn start(world: &mut World, machine: MachineId) {
     } else if shard.audit.follows(life.lineage) && !shard.has_wrong_replay {
         required.transactions = shard.audit.settled().recent();
     }
+    let members = world
+        .running(life.shard)
+        .filter(|it| it.status.lineage.is_some_and(|(_, id)| id == lineage));
+    let committed = members.map(|it| it.status.commit).max().unwrap_or_default();
+    let request = world.lives[id].replica.confirm_commit(TIMEOUT_MS);
+    world.lives[id].seen.reads.confirmation = Some(Confirmation { request, lineage, committed });
     let read = world.lives[id].replica.start_read(TIMEOUT_MS);
     world.lives[id].seen.reads.open.insert(read, required);
     world.wake(id);
+}
+
+pub(super) fn check_confirmation(world: &mut World, id: LifeId) -> Checked {
+    let life = &mut world.lives[id];
+    let Some(Confirmation { request, lineage, committed }) = life.seen.reads.confirmation else {
+        return Ok(());
+    };
+    let Ok(Some(confirmed)) = life.replica.confirmed_commit(request) else { return Ok(()) };
+    life.seen.reads.confirmation = None;
+    if life.lineage != Some(lineage) || !world.cx.shards[life.shard].log.must_agree() {
+        return Ok(());
+    }
+    world.cx.count(Count::ConfirmedCommit);
+    ensure(
+        confirmed >= committed,
+        "a backup's confirmed index includes all earlier commits",
+        || format!("p{} got {confirmed} after {committed} was committed", life.machine),
+    )
 }
 
 pub(super) fn end(
