@@ -32,6 +32,8 @@ pub struct TcpState {
     pub round_trip_us: u64,
     /// How often the oldest segment has timed out without being acknowledged.
     pub timeouts: u8,
+    /// The probes of a closed window or an idle connection since the last acknowledgement.
+    pub probes: u8,
     /// A segment that was lost or sent again has not been acknowledged yet.
     pub is_retransmitting: bool,
     /// All segments that were sent again. It may wrap around.
@@ -83,6 +85,7 @@ pub fn state(socket: impl AsFd) -> Option<TcpState> {
         min_round_trip_us: min_round_trip_us.min(round_trip_us).into(),
         round_trip_us: round_trip_us.into(),
         timeouts: words[0].to_ne_bytes()[2],
+        probes: words[0].to_ne_bytes()[3],
         is_retransmitting: lost > 0 || resent > 0,
         retransmissions: field(100)?,
     })

@@ -43,8 +43,11 @@ pub fn keep_alive(stream: &TcpStream) -> io::Result<()> {
 }
 
 /// Lifts the timeout of [`keep_alive`], which also fires if the reader is merely busy. The caller
-/// must then watch its unacknowledged bytes itself.
+/// must then watch its unacknowledged bytes itself. If the kernel does not show them, the timeout stays.
 pub fn allow_closed_window(stream: &TcpStream) {
+    if crate::sys::tcp::state(stream).is_none() {
+        return;
+    }
     // Some sandboxes lack these options.
     let _ = sockopt::set_tcp_keepcnt(stream, KEEP_ALIVE_PROBES);
     let _ = sockopt::set_tcp_user_timeout(stream, 0);

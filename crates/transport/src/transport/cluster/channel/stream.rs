@@ -24,9 +24,13 @@ use crate::types::cluster::Traffic;
 const READ_BYTES: usize = 16 << 10;
 /// A waiting thread checks at this interval whether its bytes arrive.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// The same if they seem to have arrived. A pipelined call does not prove that of the reply before it.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// A channel fails after this many retransmission timeouts in a row, which take about 0.8 s within a
 /// region. The other kernel acknowledges even for a slow host, so only the path can cause them.
 const TIMEOUTS_MAX: u8 = 2;
+/// The same for probes of a closed window, of which the other kernel answers only two in a second.
+const PROBES_MAX: u8 = 5;
 const PACKETS_LOST: &str = "the network drops its packets";
 
 /// Why a channel was not opened, or a message was not sent or received.
@@ -339,16 +343,17 @@ impl Channel {
             [PollFd::new(stream, event), PollFd::new(&self.end_signal, PollFlags::IN)];
         loop {
             let (count, timeout) = match limit {
-                Limit::UntilClosed => (1, monitor.has_unconfirmed().then_some(CHECK_INTERVAL)),
+                Limit::UntilClosed if monitor.has_unconfirmed() => (1, CHECK_INTERVAL),
+                Limit::UntilClosed => (1, IDLE_CHECK_INTERVAL),
                 Limit::Epoch(_) if !self.channels.is_running(self.epoch()) => {
                     return Err(ChannelError::EpochEnded);
                 }
                 Limit::Epoch(deadline) => {
                     let left = deadline.map(|it| it.saturating_duration_since(Instant::now()));
-                    (2, Some(left.unwrap_or(Duration::MAX).min(CHECK_INTERVAL)))
+                    (2, left.unwrap_or(Duration::MAX).min(CHECK_INTERVAL))
                 }
             };
-            let timespec = timeout.and_then(|it| Timespec::try_from(it).ok());
+            let timespec = Timespec::try_from(timeout).ok();
             match poll(&mut watched[..count], timespec.as_ref()) {
                 Ok(_) if !watched[0].revents().is_empty() => return Ok(()),
                 Ok(1..) => return Err(ChannelError::EpochEnded),
@@ -359,14 +364,15 @@ impl Channel {
             if event == PollFlags::IN {
                 monitor.check_reply(stream);
             }
-            if timeout == Some(Duration::ZERO) {
+            if timeout.is_zero() {
                 return Err(ChannelError::TimedOut);
             }
         }
     }
 
     fn check_path(&self, monitor: &Monitor) -> Result<(), ChannelError> {
-        if tcp::state(&self.socket.stream).is_some_and(|it| it.timeouts >= TIMEOUTS_MAX) {
+        let state = tcp::state(&self.socket.stream);
+        if state.is_some_and(|it| it.timeouts >= TIMEOUTS_MAX || it.probes >= PROBES_MAX) {
             reset(&self.socket.stream);
             return Err(self.fail(PACKETS_LOST, |it| monitor.broken(it)));
         }
