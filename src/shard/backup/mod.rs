@@ -59,7 +59,8 @@ impl Backups {
     /// | `directory` | the absolute path of the data directory, or nothing |
     /// | `timed` | one byte, which is 1 if the entries may need level 7 |
     /// | `name` | the name of the shard, or nothing |
-    /// | `done` | nothing, and the replica notes the time |
+    /// | `current` | nothing, and the replica notes that a current backup has been stored |
+    /// | `done` | nothing. Earlier commands send it, whose backups may be stale |
     /// | `begin` | the session's id (u64), and the holdings whose snapshot it keeps open |
     /// | `ID/entries/INDEX` | a batch of the entries after that one |
     /// | `ID/part/PARTITION` | the next piece of that part, or nothing at its end |
@@ -89,7 +90,8 @@ impl Backups {
                 let name = &instance.live.get().settings.shard_name;
                 Ok(name.as_ref().map(|name| name.as_str().into()).unwrap_or_default())
             }
-            ["done"] => {
+            ["done"] => Ok(Vec::new()),
+            ["current"] => {
                 instance.last_backup.record();
                 Ok(Vec::new())
             }

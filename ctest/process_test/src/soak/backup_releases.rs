@@ -11,7 +11,11 @@ pub fn run(plan: Plan, old_bank: &Path, old_command: &Path) {
         let new = Bank::start(&plan, shards);
         for options in variants(&new) {
             new.expect(new.begin_with(old_command, &options), Outcome::Current, "");
-            assert!(new.has_counted_backup());
+            // The replica confirms only a backup that it has prepared itself.
+            assert_eq!(
+                new.has_counted_backup(),
+                new.is_cluster() || options.contains("--operator")
+            );
             new.await_health();
         }
         drop(new);
@@ -43,5 +47,5 @@ fn variants(bank: &Bank) -> [String; 2] {
     } else {
         format!("-P {}", bank.shards[0][leader].name())
     };
-    [format!("--operator ops {source}"), source]
+    [source.clone(), format!("--operator ops {source}")]
 }

@@ -106,7 +106,7 @@ fn from_replica(arguments: &Backup, output: &mut Output) -> Result<Stored, Unfin
                         commit(output)?;
                         if freshness.warning().is_none() {
                             // If this fails, the status shows an older backup.
-                            let _ = replica.fetch("done");
+                            let _ = replica.fetch("current");
                         }
                         return Ok((summary, freshness, format!("It was taken from {name}.\n")));
                     }
