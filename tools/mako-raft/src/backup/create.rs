@@ -97,6 +97,7 @@ fn from_replica(arguments: &Backup, output: &mut Output) -> Result<Stored, Unfin
         let (target, freshness) = sources.take(timeout);
         let (replica, name) = (Replica { replicas, target: &target, timeout }, target.name());
         let cause = match freshness {
+            Ok(Freshness::Behind(cause)) if !sources.is_empty() => cause,
             Ok(Freshness::Behind(cause)) => {
                 return Err(Unfinished::NotYet(format!("{name}: {cause}")))
             }

@@ -8,7 +8,9 @@ use mako_raft::shard::report::Report;
 use mako_raft::shard::verdict::{reached, Fork};
 
 use crate::cluster::in_parallel;
-use crate::replicas::{is_in_live_shard, Answers, Observed, Replicas, Target, Timeout};
+use crate::replicas::{
+    has_later_members, is_in_live_shard, Answers, Observed, Replicas, Target, Timeout,
+};
 use crate::Unfinished;
 
 /// The replicas that are left to try.
@@ -110,6 +112,12 @@ fn dispute(answers: &Answers<'_>) -> Option<&'static str> {
     if lineages.len() > 1 {
         return Some("several lineages have a leader; see mako-raft status");
     }
-    Fork::find(answers)
-        .map(|_| "the replicas' histories contradict each other; see mako-raft status")
+    if Fork::find(answers).is_some() {
+        return Some("the replicas' histories contradict each other; see mako-raft status");
+    }
+    // The two sides need not have met.
+    let is_outdated = |leader| reached(answers).any(|(_, it)| has_later_members(it, leader));
+    reached(answers).any(|(_, it)| it.is_leader() && is_outdated(it)).then_some(
+        "a leader lacks a change of members, so it may run from an old copy; see mako-raft status",
+    )
 }

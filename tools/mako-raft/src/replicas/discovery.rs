@@ -7,7 +7,7 @@ use mako_raft::config::topology::Process;
 use mako_raft::shard::report::{Report, Role};
 use mako_raft::shard::verdict::{self, printable};
 
-use super::{authority, is_in_live_shard, Replicas, STATUS_TIMEOUT};
+use super::{authority, has_later_members, is_in_live_shard, Replicas, STATUS_TIMEOUT};
 use crate::ask::{no_answer, Failure};
 use crate::cluster::in_parallel;
 use crate::reported::Reported;
@@ -243,6 +243,7 @@ fn successor(replicas: &Replicas, survey: &Survey) -> Option<Replicas> {
     let shows_split = |answer: &&Report| {
         answer.role() == Some(Role::Halted)
             || is_in_live_shard(answer) && answer.lineage() != best.lineage()
+            || has_later_members(answer, best)
     };
     let address = |replicas: &Replicas, answer: &Report| {
         Some(replicas.table().named(&answer.process)?.address.clone())

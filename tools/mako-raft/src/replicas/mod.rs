@@ -281,6 +281,12 @@ pub fn is_member(status: &Report) -> bool {
         && !matches!(status.role(), Some(Unformed | Removed | Replaced | Superseded | Halted))
 }
 
+/// The member with this status knows of a change of members that `other`, of the same lineage, lacks.
+pub fn has_later_members(status: &Report, other: &Report) -> bool {
+    let version = |it| reported_table(it).filter(|it| !it.is_seed()).map(|it| it.version);
+    is_member(status) && status.lineage() == other.lineage() && version(status) > version(other)
+}
+
 /// Ranks a replica's report of the members. The highest is the most reliable.
 fn authority(status: &Report) -> (bool, Option<Version>, bool) {
     (is_in_live_shard(status), reported_table(status).map(|it| it.version), is_member(status))
