@@ -54,7 +54,8 @@ fn leaders_move_if_only_their_calls_are_dropped(plan: Plan) {
     let Cluster { mut shards, network, firewall } = Cluster::start(plan);
     let region = shards.await_region();
     firewall.drop_calls(network.place(1, region));
-    await_move(&mut shards, region, "calls");
+    // Both are lost, and the status names the kind that has failed last.
+    await_move(&mut shards, region, &["calls", "replies"]);
 }
 
 fn leaders_move_if_only_large_calls_are_dropped(plan: Plan) {
@@ -71,7 +72,7 @@ fn drop_large_packets(plan: Plan, what: &str) {
     let region = shards.await_region();
     let [from, to] = [0, 1].map(|shard| network.place(shard, region));
     firewall.drop_large_packets(from, to, shards[0][region].status_port());
-    await_move(&mut shards, region, what);
+    await_move(&mut shards, region, &[what]);
 }
 
 fn a_reset_and_a_later_crash_leave_no_alarm(plan: Plan) {
@@ -88,12 +89,13 @@ fn a_reset_and_a_later_crash_leave_no_alarm(plan: Plan) {
     cluster.shards.audit();
 }
 
-fn await_move(shards: &mut Shards, region: usize, what: &str) {
-    let sentence = format!("{what} to {} of shard 1 have kept failing", shards[1][region].name());
+fn await_move(shards: &mut Shards, region: usize, kinds: &[&str]) {
+    let failure = format!("to {} of shard 1 have kept failing", shards[1][region].name());
     shards.wait_for("the status and a metric to name the calls", || {
         let output = shards.try_tool("status -f cluster.yml");
         let mut pages = shards.replicas().filter_map(|it| it.page("/metrics"));
-        let is_named = String::from_utf8_lossy(&output.stderr).contains(&sentence);
+        let text = String::from_utf8_lossy(&output.stderr);
+        let is_named = kinds.iter().any(|kind| text.contains(&format!("{kind} {failure}")));
         (is_named && pages.any(|it| it.contains("mako_raft_cluster_calls_failing 1"))).then_some(())
     });
     shards.wait_for("the leaders to move", || (shards.await_region() != region).then_some(()));
