@@ -1,6 +1,6 @@
 //! Replicas return from copies that predate a change of members.
 
-use crate::script::{bank, serving, status};
+use crate::script::{bank, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::faults::links::{around, block, unblock};
 use crate::sim::faults::old_members::{add_voter, check_winner, has_leader, Copies};
@@ -74,6 +74,33 @@ fn a_restored_founder_yields_in_every_order_of_starting() -> Checked {
 #[test]
 fn a_restored_founder_yields_although_its_file_lists_nobody_else() -> Checked {
     start_in_every_order(true)
+}
+
+/// The tables of terms then contradict each other only after the change of members.
+#[test]
+fn the_later_members_stay_although_they_have_skipped_the_term_of_the_copy() -> Checked {
+    let mut world = restored(1, 2, true)?;
+    let (term, paths) = (status(&world, 1).term, around(&world, &[1]));
+    step_until(&mut world, 10, |it| (1..3).any(|id| status(it, id).term > term));
+    block(&mut world, &paths);
+    world.run_ms(1_000)?;
+    (1..3).for_each(|it| world.close(it));
+    unblock(&mut world, &paths);
+    (1..3).for_each(|it| world.start(it));
+    world.expect("they elect a leader", |it| has_leader(it, &[1, 2]))?;
+    world.run_ms(1_000)?;
+    let current = status(&world, 1);
+    assert!(current.term.0 > term.0 + 1, "{current:?}");
+    (1..3).for_each(|it| world.close(it));
+
+    world.start(0);
+    world.expect("the copy overtakes them", |it| status(it, 0).commit > current.commit)?;
+    assert_eq!(status(&world, 0).term.0, term.0 + 1);
+    for id in 1..3 {
+        world.start(id);
+        world.run_ms(4_000)?;
+    }
+    check_winner(&mut world, &[0], &[1, 2])
 }
 
 #[test]

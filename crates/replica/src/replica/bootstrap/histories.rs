@@ -122,6 +122,17 @@ impl Histories {
         self.is_unsaved |= self.has_unsaved_change;
     }
 
+    /// Where this history may have parted from `other`, which is known to differ at `index`. A table
+    /// can lack terms, so a term that only one of them has proves no difference, but may begin it.
+    pub fn earliest_fork(&self, other: &TermTable, index: LogIndex) -> LogIndex {
+        let (ours, theirs) = (&self.record.terms, &other.terms);
+        let is_common =
+            |it: &&TermStart| it.first < index && theirs.iter().any(|its| its.term == it.term);
+        let Some(common) = ours.iter().rfind(is_common) else { return index };
+        let later = ours.iter().chain(theirs).filter(|it| it.term > common.term);
+        later.map(|it| it.first).fold(index, Ord::min)
+    }
+
     /// Whether this history may have changed its members since it parted from one that differs at
     /// `index`. A wrong yes only leaves the choice to the operator.
     pub fn has_changed_members_since(&self, index: LogIndex, node: &Node) -> bool {

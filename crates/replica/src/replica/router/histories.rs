@@ -73,7 +73,7 @@ impl Replica {
         self.histories.set_peer(from, history.filter(|_| is_ours));
         self.compare_histories();
         if let Some(index) = self.histories.contradiction(from) {
-            self.meet_other_history(from, standing, index);
+            self.meet_other_history(from, standing, history, index);
         }
     }
 
@@ -86,7 +86,9 @@ impl Replica {
             Some(peer) if peer.run.is_none() && !self.is_replaced_peer(from, standing) => {
                 self.on_history(from, standing, history.as_ref());
             }
-            None if fork.heeds_stranger(from) => self.meet_other_history(from, standing, index),
+            None if fork.heeds_stranger(from) => {
+                self.meet_other_history(from, standing, history.as_ref(), index);
+            }
             _ => {}
         }
     }
@@ -133,12 +135,19 @@ impl Replica {
     }
 
     /// `from`, whose history differs at `index`, has just sent `standing`.
-    fn meet_other_history(&mut self, from: ProcessId, standing: &Standing, index: LogIndex) {
+    fn meet_other_history(
+        &mut self,
+        from: ProcessId,
+        standing: &Standing,
+        history: Option<&TermTable>,
+        index: LogIndex,
+    ) {
         let is_undecided = self.histories.contradicted_at().is_none();
         let Some(node) = self.phase.node().filter(|_| is_undecided) else { return };
-        if self.histories.has_changed_members_since(index, node) {
+        let fork = history.map_or(index, |it| self.histories.earliest_fork(it, index));
+        if self.histories.has_changed_members_since(fork, node) {
             // The other leader's first append may have arrived before its term was committed.
-            self.host.resolve_conflict(|conflict| conflict >= index);
+            self.host.resolve_conflict(|conflict| conflict >= fork);
         } else if self.rival_leaders.must_yield(node, from, standing) {
             self.record_conflict(from, index);
             self.set_contradicted(Some(index));
