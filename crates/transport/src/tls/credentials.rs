@@ -18,7 +18,7 @@ use super::key::certified_key;
 use super::overlap::{self, OwnCertificates};
 use super::pem::PemFile;
 use super::trust::PeerAuthorities;
-use super::verifier::{provider, read_authorities, ChainVerifier};
+use super::verifier::{client_provider, provider, read_authorities, ChainVerifier};
 use super::{identity, TlsError};
 use crate::types::tls::{Subject, TlsFiles};
 
@@ -233,7 +233,8 @@ pub fn client_config(
     verifier: Arc<ChainVerifier>,
     own: Option<Arc<OwnCertificates>>,
 ) -> Arc<ClientConfig> {
-    let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
+    let builder =
+        ClientConfig::builder_with_provider(client_provider()).with_protocol_versions(&[&TLS13]);
     let builder = builder.expect("the provider has TLS 1.3 cipher suites");
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
     let mut config = match own {

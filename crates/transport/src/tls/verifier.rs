@@ -30,6 +30,14 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { cipher_suites, ..ring::default_provider() })
 }
 
+/// A rustls server chooses P-384 whenever a client offers it, and that key exchange takes several
+/// times as long as the rest of a handshake. Our servers still accept it.
+pub fn client_provider() -> Arc<CryptoProvider> {
+    let mut provider = Arc::unwrap_or_clone(provider());
+    provider.kx_groups.retain(|it| it.name() != rustls::NamedGroup::secp384r1);
+    Arc::new(provider)
+}
+
 pub fn read_authorities(ca: &PemFile) -> Result<Authorities, TlsError> {
     Authorities::read(ca, provider().signature_verification_algorithms.all)
 }

@@ -4,12 +4,14 @@
 
 use std::time::{Duration, Instant};
 
-use crate::shard::{Plan, Storage};
+use crate::shard::{Plan, Shard, Storage};
 use crate::shards::{self, Shards};
 
 const PAIRS: usize = 21;
 /// No further pair begins after this time.
 const DURATION_MAX: Duration = Duration::from_secs(80);
+/// New leaders delay a transfer until they have served this long, which must not be measured.
+const SERVE_FIRST_US: u64 = 1_000_000;
 const RATIO_MAX: f64 = 1.5;
 const FIGURES: [&str; 4] = [
     "from the command until both shards serve",
@@ -58,7 +60,11 @@ fn transfer(shards: &mut Shards) -> Sample {
     shards.iter_mut().for_each(|shard| shard.start_load());
     let (from, epoch, loaded_us) = (shards.await_region(), shards.epoch(), shards::now_us());
     shards.wait_for("the load to be served", || {
-        shards.iter().all(|it| it[from].get("last_served_us") > loaded_us).then_some(())
+        let is_ready = |it: &Shard| {
+            let due_us = it[from].get("first_served_us") + SERVE_FIRST_US;
+            it[from].get("last_served_us") > loaded_us.max(due_us)
+        };
+        shards.iter().all(is_ready).then_some(())
     });
     for shard in shards.iter() {
         shard[from].tell("forget_gaps=1");

@@ -173,6 +173,18 @@ fn content_lengths(mut bytes: &[u8]) -> Vec<usize> {
 }
 
 #[test]
+fn our_client_avoids_the_slow_key_exchange_and_neither_side_needs_a_retry() {
+    for side in [Side::Client, Side::Server] {
+        let (_, Rustls(peer)) = complete_handshake(pair(side, aes_128(), None));
+        assert_eq!(peer.handshake_kind(), Some(rustls::HandshakeKind::Full));
+        if side == Side::Client {
+            let group = peer.negotiated_key_exchange_group().unwrap();
+            assert_eq!(group.name(), rustls::NamedGroup::X25519);
+        }
+    }
+}
+
+#[test]
 fn data_and_key_updates_cross_with_every_cipher_however_the_stream_is_cut() {
     let (mut random, mut noise) = (SmallRng::seed_from_u64(1), vec![0; 90_000]);
     random.fill_bytes(&mut noise[..70_000]);
