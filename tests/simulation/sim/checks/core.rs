@@ -23,7 +23,7 @@ use crate::sim::faults::{self, Fault, Scope};
 use crate::sim::operator;
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
-use crate::sim::world::{MachineId, World, LIVENESS_MS};
+use crate::sim::world::{LifeId, MachineId, World, LIVENESS_MS};
 
 pub const CORE_SERVES: &str = "a working core acknowledges in nine seconds of ten";
 pub const MEMORY_IS_BOUNDED: &str = "a faulty member does not fill the others' memory";
@@ -42,6 +42,8 @@ type Core = Rc<[MachineId]>;
 struct Mark {
     sent_bytes: Vec<u64>,
     lives: usize,
+    /// The processes that have started, but have not caught up and taken their seats yet.
+    joining: Vec<LifeId>,
     /// By machine.
     loads: Vec<u64>,
 }
@@ -223,7 +225,8 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Resul
             |world: &World| world.cx.shards.iter().map(|it| it.served_us).collect::<Vec<_>>();
         let before = served(world);
         let (sent_bytes, lives) = (world.network.sent_bytes.clone(), world.lives.len());
-        let start = Mark { sent_bytes, lives, loads: loads(world) };
+        let joining = world.all_running().filter(|it| !it.has_seat()).map(|it| it.id).collect();
+        let start = Mark { sent_bytes, lives, joining, loads: loads(world) };
         for _ in 0..4 {
             let reader = world.cx.random.pick(core);
             reads::start(world, reader);
@@ -348,7 +351,8 @@ fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
         4 * plan.limits.message_bytes.max(16 << 10) + plan.partitions as u64 * plan.part_bytes;
     let loaded = loads(world);
     let allowed = |machine: MachineId| {
-        let started = world.lives[start.lives..].iter().filter(|it| it.machine == machine);
+        let joining = start.joining.iter().map(|&id| &world.lives[id]);
+        let started = joining.chain(&world.lives[start.lives..]).filter(|it| it.machine == machine);
         let empty_starts = started.filter(|it| it.seen.is_empty).count() as u64;
         // Without credit, a full follower keeps only one message of each window, and the rest is sent again.
         let mut members = world.members(world.machines[machine].shard).into_iter();
