@@ -29,7 +29,7 @@ impl LinkStates for NoLinks {
 }
 
 /// A round has some workers, of whose handshakes some fail. Returns how many get a channel in each.
-/// The clock stands still, so no timeout helps.
+/// The clock does not advance, so the result cannot depend on a timeout.
 fn opened<const N: usize>(rounds: [(usize, usize); N]) -> [usize; N] {
     let config = TransportConfig {
         me: ProcessId(0),
