@@ -283,7 +283,7 @@ typedef struct mako_raft_nc_requests mako_raft_nc_requests;
 // Receives a response or the state of a partition. Valid during the callback that was given it.
 typedef struct mako_raft_output mako_raft_output;
 
-// The outcome of one log. It stays valid after its shard has been freed.
+// The outcome of a log, a read barrier or a watch. It stays valid after its shard has been freed.
 typedef struct mako_raft_receipt mako_raft_receipt;
 
 // One running replica of a shard. A process may hold any number of them, with or without the
@@ -525,8 +525,8 @@ typedef struct mako_raft_pair {
     const char *value;
 } mako_raft_pair;
 
-// Called when the outcome of a receipt is known. It must not block, because that delays the
-// partition's next log.
+// Called when the outcome of a receipt is known. It must not block, because it runs on a thread that
+// applies logs or talks to the peers.
 typedef void (*mako_raft_ready_callback)(void *context);
 
 // The leadership and health of a replica. The library allocates it, and later releases may add
@@ -1349,6 +1349,30 @@ uint64_t mako_raft_shard_replay_floor(const struct mako_raft_shard *shard);
 // As mako_raft_get_cluster. It is null for null.
 struct mako_raft_cluster *mako_raft_shard_get_cluster(const struct mako_raft_shard *shard);
 
+// Returns once every log that was committed before this call has been applied here. A read of the
+// local database is then linearizable. It works on the leader and on followers.
+//
+// Errors: MAKO_RAFT_UNAVAILABLE after the timeout, if the leader runs an earlier release, or if the
+// local database is unusable and cannot be reloaded; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
+// callback.
+mako_raft_status mako_raft_shard_read_barrier(const struct mako_raft_shard *shard,
+                                              int64_t timeout_ms);
+
+// Starts the same barrier without waiting, also inside a callback. `*receipt` is a new handle for
+// its result, which includes the errors above. Concurrent barriers share their messages. Freeing the
+// receipt does not end the barrier, so give it a timeout.
+mako_raft_status mako_raft_shard_begin_read_barrier(const struct mako_raft_shard *shard,
+                                                    int64_t timeout_ms,
+                                                    struct mako_raft_receipt **receipt);
+
+// For a host with its own files: they now hold all logs of `partition` up to `slot` durably, so the
+// Raft log may be compacted that far. It may be called inside `apply`.
+//
+// Errors: MAKO_RAFT_INVALID for an unknown partition, or a slot that this replica has not reached.
+mako_raft_status mako_raft_shard_set_persisted(const struct mako_raft_shard *shard,
+                                               uint32_t partition,
+                                               uint64_t slot);
+
 // For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
 // would no longer block. That happens inside this call if the outcome is known, and otherwise on
 // another thread, even if the receipt has been freed. The callback may read and free the receipt.
@@ -1366,31 +1390,16 @@ mako_raft_status mako_raft_receipt_notify(const struct mako_raft_receipt *receip
 // be committed, but this replica will never report its result; MAKO_RAFT_UNFINISHED after the
 // timeout, or at once inside a callback. The log is then undecided, and the wait may be repeated.
 // Only MAKO_RAFT_LOST makes it safe to submit the log again.
+//
+// A read barrier or a watch has slot 0, an empty response, and the errors that its function lists.
 mako_raft_status mako_raft_receipt_wait(const struct mako_raft_receipt *receipt,
                                         int64_t timeout_ms,
                                         uint64_t *slot,
                                         const char **response,
                                         size_t *length);
 
-// Frees a receipt, which does not cancel its log. Null is ignored.
+// Frees a receipt, which does not cancel its log or its callback. Null is ignored.
 void mako_raft_receipt_free(struct mako_raft_receipt *receipt);
-
-// Returns once every log that was committed before this call has been applied here. A read of the
-// local database is then linearizable. It works on the leader and on followers.
-//
-// Errors: MAKO_RAFT_UNAVAILABLE after the timeout, if the leader runs an earlier release, or if the
-// local database is unusable and cannot be reloaded; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
-// callback.
-mako_raft_status mako_raft_shard_read_barrier(const struct mako_raft_shard *shard,
-                                              int64_t timeout_ms);
-
-// For a host with its own files: they now hold all logs of `partition` up to `slot` durably, so the
-// Raft log may be compacted that far. It may be called inside `apply`.
-//
-// Errors: MAKO_RAFT_INVALID for an unknown partition, or a slot that this replica has not reached.
-mako_raft_status mako_raft_shard_set_persisted(const struct mako_raft_shard *shard,
-                                               uint32_t partition,
-                                               uint64_t slot);
 
 // Waits until the version of the state is not `seen`, and stores that state. With a `seen` of 0 it
 // returns the current state at once. `*state` is null after an error.
@@ -1401,6 +1410,13 @@ mako_raft_status mako_raft_shard_state(const struct mako_raft_shard *shard,
                                        uint64_t seen,
                                        int64_t timeout_ms,
                                        struct mako_raft_state **state);
+
+// Stores a new receipt that is ready once the version of the state is not `seen`, which may be at
+// once. Then read the state with mako_raft_shard_state, and watch its version. The receipt has
+// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
+mako_raft_status mako_raft_shard_watch_state(const struct mako_raft_shard *shard,
+                                             uint64_t seen,
+                                             struct mako_raft_receipt **receipt);
 
 // Frees a state and its texts. Null is ignored.
 void mako_raft_state_free(struct mako_raft_state *state);

@@ -1,27 +1,21 @@
-//! Submissions, their receipts, promises, and the read barrier.
+//! Submissions, promises, and the read barrier.
 
-use std::ffi::{c_char, c_void};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::task::{Wake, Waker};
+use std::ffi::c_void;
 
 use crate::ffi::boundary::reading;
-use crate::ffi::callbacks::Context;
 use crate::ffi::failover::cluster::mako_raft_cluster;
 use crate::ffi::{exiting, mako_raft_status};
-use crate::helper::{in_callback, inside_callback};
+use crate::helper::in_callback;
 use crate::{Applied, Error, Pending, Shard};
 
 use super::lifecycle::mako_raft_shard;
+use super::receipt::{self, Awaited};
+// These were released under this module's path.
+pub use super::receipt::{
+    mako_raft_ready_callback, mako_raft_receipt, mako_raft_receipt_free, mako_raft_receipt_notify,
+    mako_raft_receipt_wait,
+};
 use super::{checked, elements, required, store, timeout};
-
-/// The outcome of one log. It stays valid after its shard has been freed.
-pub struct mako_raft_receipt {
-    pending: Pending<Applied>,
-    /// Owns the bytes of the response.
-    applied: OnceLock<Applied>,
-    has_callback: AtomicBool,
-}
 
 /// Copies a log and queues it on the leader. Logs of one partition are applied in the order in which
 /// they were accepted. If the queue is full, this waits at most raft.submit_wait_ms.
@@ -76,10 +70,7 @@ unsafe fn submit(
             elements(log.cast(), length, "log").inspect_err(|_| shard.report_invalid_log())?;
         exiting::before_submission();
         let pending = method(shard, partition, log)?;
-        let (applied, has_callback) = Default::default();
-        store(receipt, || {
-            Box::into_raw(Box::new(mako_raft_receipt { pending, applied, has_callback }))
-        });
+        store(receipt, || mako_raft_receipt::handle(Awaited::Log(pending)));
         Ok(())
     })
 }
@@ -120,86 +111,6 @@ pub unsafe extern "C" fn mako_raft_shard_get_cluster(
     reading(std::ptr::null_mut(), || mako_raft_cluster::handle(cluster()))
 }
 
-/// Called when the outcome of a receipt is known. It must not block, because that delays the
-/// partition's next log.
-pub type mako_raft_ready_callback = Option<unsafe extern "C" fn(context: *mut c_void)>;
-
-struct ReadyCallback(unsafe extern "C" fn(*mut c_void), Context);
-
-impl Wake for ReadyCallback {
-    fn wake(self: Arc<Self>) {
-        if !exiting::is_over() {
-            // SAFETY: the host gave the function for this context.
-            inside_callback(|| exiting::call_host(|| unsafe { (self.0)(self.1.pointer()) }));
-        }
-    }
-}
-
-/// For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
-/// would no longer block. That happens inside this call if the outcome is known, and otherwise on
-/// another thread, even if the receipt has been freed. The callback may read and free the receipt.
-///
-/// Errors: MAKO_RAFT_ORDER if the receipt already has a callback.
-#[no_mangle]
-pub unsafe extern "C" fn mako_raft_receipt_notify(
-    receipt: *const mako_raft_receipt,
-    callback: mako_raft_ready_callback,
-    context: *mut c_void,
-) -> mako_raft_status {
-    checked(|| {
-        // SAFETY: null or a live receipt.
-        let receipt = unsafe { required(receipt, "receipt") }?;
-        let callback = callback.ok_or_else(|| Error::Invalid("callback is null".into()))?;
-        if receipt.has_callback.swap(true, Ordering::Relaxed) {
-            return Err(Error::Refused("the receipt already has a callback".into()));
-        }
-        // The callback may free the receipt before this call returns.
-        let pending = receipt.pending.share();
-        let waker = Waker::from(Arc::new(ReadyCallback(callback, Context::new(context, None))));
-        if pending.is_ready_or_wake(&waker) {
-            waker.wake();
-        }
-        Ok(())
-    })
-}
-
-/// Waits until the log is committed and has been applied here. A `timeout_ms` of 0 only polls.
-///
-/// Stores the log's slot, and what `apply` wrote as its response. Those bytes live as long as the
-/// receipt. `slot`, `response` and `length` may be null.
-/// Errors: MAKO_RAFT_LOST if the log is certainly not committed; MAKO_RAFT_OUTCOME_UNKNOWN if it may
-/// be committed, but this replica will never report its result; MAKO_RAFT_UNFINISHED after the
-/// timeout, or at once inside a callback. The log is then undecided, and the wait may be repeated.
-/// Only MAKO_RAFT_LOST makes it safe to submit the log again.
-#[no_mangle]
-pub unsafe extern "C" fn mako_raft_receipt_wait(
-    receipt: *const mako_raft_receipt,
-    timeout_ms: i64,
-    slot: *mut u64,
-    response: *mut *const c_char,
-    length: *mut usize,
-) -> mako_raft_status {
-    // SAFETY: the caller gives a live receipt, and null or a variable for each result.
-    checked(|| unsafe {
-        let receipt = required(receipt, "receipt")?;
-        let applied = receipt.pending.wait_timeout(timeout(timeout_ms))?;
-        let applied = receipt.applied.get_or_init(|| applied);
-        store(slot, || applied.slot);
-        store(response, || applied.response.as_ptr().cast());
-        store(length, || applied.response.len());
-        Ok(())
-    })
-}
-
-/// Frees a receipt, which does not cancel its log. Null is ignored.
-#[no_mangle]
-pub unsafe extern "C" fn mako_raft_receipt_free(receipt: *mut mako_raft_receipt) {
-    if !receipt.is_null() {
-        // SAFETY: made by `Box::into_raw` in `submit`, and given back once.
-        drop(unsafe { Box::from_raw(receipt) });
-    }
-}
-
 /// Returns once every log that was committed before this call has been applied here. A read of the
 /// local database is then linearizable. It works on the leader and on followers.
 ///
@@ -219,6 +130,20 @@ pub unsafe extern "C" fn mako_raft_shard_read_barrier(
         }
         shard.read_barrier(timeout(timeout_ms)).wait()
     })
+}
+
+/// Starts the same barrier without waiting, also inside a callback. `*receipt` is a new handle for
+/// its result, which includes the errors above. Concurrent barriers share their messages. Freeing the
+/// receipt does not end the barrier, so give it a timeout.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_begin_read_barrier(
+    shard: *const mako_raft_shard,
+    timeout_ms: i64,
+    receipt: *mut *mut mako_raft_receipt,
+) -> mako_raft_status {
+    let begin = |shard: &Shard| Ok(Awaited::Event(shard.read_barrier(timeout(timeout_ms))));
+    // SAFETY: the caller gives a live handle and a variable.
+    unsafe { receipt::issue(shard, receipt, begin) }
 }
 
 /// For a host with its own files: they now hold all logs of `partition` up to `slot` durably, so the

@@ -3,7 +3,8 @@
 //! - `host.rs`: the host's callbacks, and the streams that they read and write
 //! - `digest.rs`: the digest callback, which the default shard also uses
 //! - `lifecycle.rs`: the handle, from its start to its end
-//! - `logs.rs`: submissions, receipts, promises and the read barrier
+//! - `logs.rs`: submissions, promises and the read barrier
+//! - `receipt.rs`: results that arrive later, and their notifications
 //! - `state.rs`: waits for changes of leader and state
 //! - `administration.rs`: status, leadership, members and snapshots
 //! - `registry.rs`: the open handles, which `exit()` and `fork()` must know about
@@ -13,6 +14,7 @@ pub mod digest;
 pub mod host;
 pub mod lifecycle;
 pub mod logs;
+pub mod receipt;
 pub mod state;
 
 pub mod administration;

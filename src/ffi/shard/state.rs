@@ -3,6 +3,7 @@
 use std::ffi::{c_char, CString};
 
 use super::lifecycle::mako_raft_shard;
+use super::receipt::{self, mako_raft_receipt, Awaited};
 use super::{checked, not_null, required, store, timeout};
 use crate::ffi::{c_text, mako_raft_status};
 use crate::State;
@@ -61,6 +62,19 @@ pub unsafe extern "C" fn mako_raft_shard_state(
         store(state, || Box::into_raw(Box::new(next.into())));
         Ok(())
     })
+}
+
+/// Stores a new receipt that is ready once the version of the state is not `seen`, which may be at
+/// once. Then read the state with mako_raft_shard_state, and watch its version. The receipt has
+/// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_watch_state(
+    shard: *const mako_raft_shard,
+    seen: u64,
+    receipt: *mut *mut mako_raft_receipt,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle and a variable.
+    unsafe { receipt::issue(shard, receipt, |shard| Ok(Awaited::State(shard.state_changed(seen)))) }
 }
 
 /// Frees a state and its texts. Null is ignored.
