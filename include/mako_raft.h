@@ -1272,21 +1272,45 @@ mako_raft_status mako_raft_input_read(struct mako_raft_input *input,
                                       size_t capacity,
                                       size_t *length);
 
-// Starts the replica named `process` of the shard that the YAML `files` describe, and returns
-// without waiting for its peers. The variables MAKO_RAFT_* apply. `*host` is copied. `*shard` is
-// stored before the first callback can run, and is null after an error.
+// Starts the replica named `process` of the shard that the YAML `files` describe, and never waits
+// for its peers. The variables MAKO_RAFT_* apply. `*host` is copied. `*shard` is stored before the
+// first callback can run, and is null after an error.
+//
+// The files of a shard with raft.shard_name need not list the process. The replica then searches for
+// a member table that does, for as long as it takes. The handle works meanwhile: the role is
+// "unformed", logs get MAKO_RAFT_NOT_LEADER, read barriers MAKO_RAFT_UNAVAILABLE, and commands
+// MAKO_RAFT_ORDER. An error that only the table reveals, such as a busy port, reaches the host
+// through mako_raft_shard_state and the callback `replica_failed`.
 //
 // Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting; MAKO_RAFT_IO if the port or
 // the data directory cannot be used.
+mako_raft_status mako_raft_shard_launch(const char *process,
+                                        const char *const *files,
+                                        size_t file_count,
+                                        const struct mako_raft_host *host,
+                                        struct mako_raft_shard **shard);
+
+// The same without files, and without the variables MAKO_RAFT_*. The replicas that create a shard
+// must be given the same `members` in the same order; the first one is the preferred leader.
+// `settings` are keys of the `raft` section, such as "data_dir" or "tls.ca".
+mako_raft_status mako_raft_shard_launch_with(const char *process,
+                                             uint32_t partitions,
+                                             const struct mako_raft_pair *members,
+                                             size_t member_count,
+                                             const struct mako_raft_pair *settings,
+                                             size_t setting_count,
+                                             const struct mako_raft_host *host,
+                                             struct mako_raft_shard **shard);
+
+// As mako_raft_shard_launch, but it blocks during the search, and returns the errors after it too.
+// If `process` is mistyped in a named shard, it therefore never returns.
 mako_raft_status mako_raft_shard_start(const char *process,
                                        const char *const *files,
                                        size_t file_count,
                                        const struct mako_raft_host *host,
                                        struct mako_raft_shard **shard);
 
-// The same without files, and without the variables MAKO_RAFT_*. Every replica must be given the
-// same `members` in the same order; the first one is the preferred leader. `settings` are keys of
-// the `raft` section, such as "data_dir" or "tls.ca".
+// As mako_raft_shard_launch_with, but it blocks as mako_raft_shard_start does.
 mako_raft_status mako_raft_shard_start_with(const char *process,
                                             uint32_t partitions,
                                             const struct mako_raft_pair *members,

@@ -10,20 +10,22 @@ use crate::backup::{BackupFile, Output, Stream};
 use crate::config::Configuration;
 use crate::ids::{PartitionId, ProcessId, Slot};
 use crate::replica::output;
-use crate::runtime::{in_callback, Partition, Refusal, Threads};
+use crate::runtime::{in_callback, Partition, Refusal};
 use crate::types::members::{MemberRequest, Verdict};
 use crate::types::read::ReadError;
 use crate::types::snapshot::{RefusalKind, RequestState};
 
-use super::adapter::{Adapter, PartitionLink};
+use super::adapter::PartitionLink;
+use super::launch::{IfUnlisted, Launch, Unstarted};
 use super::pending::pending;
 use super::state::{State, StateWatch};
-use super::{run_id, status, unanswered, Lifecycle};
+use super::{run_id, status, unanswered};
 use super::{Applied, DatabaseState, Error, Host, Instance, MemberChange, MemberTable};
 use super::{Pending, Role};
 
 /// How often the progress of an administrative operation is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const SEARCHING: &str = "this process has not found itself among the members of the shard yet";
 
 /// The state of a replica at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,39 +77,50 @@ pub struct Status {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct Shard {
-    pub(crate) instance: Arc<Instance>,
-    pub(crate) lifecycle: Arc<Lifecycle>,
+    pub(crate) instance: Arc<Launch>,
     links: Arc<[PartitionLink]>,
     state: Arc<StateWatch>,
 }
 
 impl Shard {
-    /// Starts a replica, and returns without waiting for its peers. Only if the configuration of a
-    /// named shard does not list this process, it first waits for a member table that does.
+    /// Starts a replica, and never waits for its peers.
+    ///
+    /// The configuration of a named shard need not list this process. The replica then searches for
+    /// a member table that does, for as long as it takes. Meanwhile its role is [`Role::Unformed`],
+    /// logs get [`Error::NotLeader`], read barriers [`Error::Unavailable`], and commands
+    /// [`Error::Refused`]. An error that only the table reveals, such as a busy port, reaches the
+    /// host through [`Shard::state`] and [`Host::replica_failed`].
     ///
     /// # Errors
     /// [`Error::Invalid`] for wrong TLS files or a log that does not fit the configuration, and
     /// [`Error::Io`] if the port or the data directory cannot be used.
+    pub fn launch(configuration: Configuration, host: Arc<dyn Host>) -> Result<Self, Error> {
+        let (shard, unstarted) = Self::bind(configuration, host, IfUnlisted::SearchInBackground)?;
+        shard.instance.start(unstarted).map(|()| shard)
+    }
+
+    /// Like [`Shard::launch`], but it blocks during that search. If the name of the process is
+    /// mistyped in a named shard, it therefore never returns.
+    ///
+    /// # Errors
+    /// As [`Shard::launch`], including those that only the member table reveals.
     pub fn start(configuration: Configuration, host: Arc<dyn Host>) -> Result<Self, Error> {
-        let (shard, threads) = Self::bind(configuration, host)?;
-        shard.lifecycle.start(threads).map(|()| shard)
+        let (shard, unstarted) = Self::bind(configuration, host, IfUnlisted::Wait)?;
+        shard.instance.start(unstarted).map(|()| shard)
     }
 
     /// The caller can publish the handle before it starts the threads.
     pub(crate) fn bind(
         configuration: Configuration,
         host: Arc<dyn Host>,
-    ) -> Result<(Self, Threads), Error> {
+        if_unlisted: IfUnlisted,
+    ) -> Result<(Self, Unstarted), Error> {
         for warning in &configuration.warnings {
             log::warn!("{warning}");
         }
-        let mut prepared = super::search::prepare(configuration)?;
-        let partitions = prepared.live.get().topology.partitions.len() as u32;
-        let state = Arc::new(StateWatch::new(prepared.live.clone()));
-        let adapter = Adapter::new(host, partitions, state.clone());
-        let links = adapter.links();
-        let (lifecycle, threads) = Lifecycle::bind(&mut prepared, Arc::new(adapter))?;
-        Ok((Self { instance: lifecycle.instance().clone(), lifecycle, links, state }, threads))
+        let (launch, unstarted) = Launch::bind(configuration, host, if_unlisted)?;
+        let (links, state) = (launch.links().clone(), launch.state().clone());
+        Ok((Self { instance: Arc::new(launch), links, state }, unstarted))
     }
 
     /// Creates a new, empty shard, and waits until it has a leader. With `raft.bootstrap: manual`,
@@ -118,6 +131,7 @@ impl Shard {
     /// # Errors
     /// [`Error::Refused`] if the shard exists, and [`Error::Unfinished`] after `timeout`.
     pub fn init(&self, timeout: Duration) -> Result<(), Error> {
+        self.check_command("the bootstrap")?;
         let runtime = &self.instance.runtime;
         let step =
             || progress(runtime.initialize().map_err(|why| unanswered("init", runtime, why))?);
@@ -132,7 +146,7 @@ impl Shard {
     /// [`Error::Refused`] if this replica is neither halted nor excluded, or if the other side is
     /// still alive.
     pub fn resume(&self) -> Result<(), Error> {
-        refuse_in_callback("resume")?;
+        self.check_command("resume")?;
         self.instance.resume()
     }
 
@@ -193,6 +207,7 @@ impl Shard {
     /// [`Error::NotLeader`] or [`Error::ShutDown`], which have no consequences for the database, and
     /// [`Error::Invalid`] for an unknown partition or another kind of host.
     pub fn promise(&self, partition: u32, timestamp: u64) -> Result<(), Error> {
+        self.instance.check_found(|| Error::NotLeader { leader: None })?;
         let found = self.partition(partition)?;
         if !found.uses_watermark() {
             return Err(Error::Invalid("a promise needs a host that uses the watermark".into()));
@@ -216,7 +231,7 @@ impl Shard {
 
     /// The cluster that this shard belongs to, if `raft.cluster` is set.
     pub fn cluster(&self) -> Option<&super::Cluster> {
-        self.instance.cluster.as_ref()
+        self.instance.cluster()
     }
 
     /// For a host with its own files: they now hold all logs of `partition` up to `slot` durably.
@@ -239,7 +254,11 @@ impl Shard {
 
     /// The same for a log, which the host may have executed even if the partition is wrong.
     fn destination(&self, partition: u32) -> Result<&Arc<Partition>, Error> {
+        if (partition as usize) < self.links.len() {
+            self.instance.check_log(RefusalKind::NotLeader)?;
+        }
         self.partition(partition).inspect_err(|_| {
+            let _ = self.instance.check_log(RefusalKind::Error);
             for partition in self.instance.runtime.partitions() {
                 partition.report_refusal(RefusalKind::Error);
             }
@@ -269,12 +288,13 @@ impl Shard {
             Refusal::TooLong { length, max_log_bytes } => Error::Invalid(format!(
                 "the log has {length} bytes, and raft.max_log_bytes allows {max_log_bytes}"
             )),
-            Refusal::Stopped => Error::ended(self.instance.runtime.failure()),
+            Refusal::Stopped => Error::ended(self.instance.failure()),
         }
     }
 
     /// The C ABI has refused a log that a host with a watermark has already executed.
     pub(crate) fn report_invalid_log(&self) {
+        let _ = self.instance.check_log(RefusalKind::Error);
         for partition in self.instance.runtime.partitions().iter().filter(|it| it.uses_watermark())
         {
             partition.report_refusal(RefusalKind::Error);
@@ -299,8 +319,10 @@ impl Shard {
     #[must_use = "a read is linearizable only after `.wait()` or `.await` has succeeded"]
     pub fn read_barrier(&self, timeout: Duration) -> Pending<()> {
         let (completer, result) = pending();
-        let runtime = &self.instance.runtime;
-        if self.instance.live.has_one_group() {
+        if let Err(error) = self.instance.check_found(|| Error::Unavailable(SEARCHING.into())) {
+            completer.complete(Err(error));
+        } else if self.instance.live.has_one_group() {
+            let runtime = &self.instance.runtime;
             let failure = runtime.failure_cell().clone();
             let end = move |end| {
                 completer.complete(match end {
@@ -384,12 +406,12 @@ impl Shard {
     /// The full status. If the replica has stopped or does not answer within a few seconds, the
     /// report says why, and still has the counters of the partitions.
     pub fn report(&self) -> super::Report {
-        status::report(&self.instance)
+        self.instance.observe(status::report)
     }
 
     /// The full status, as the status endpoint serves it at `/status`.
     pub fn status_json(&self) -> String {
-        status::json(&self.instance)
+        self.instance.observe(status::json)
     }
 
     /// Makes the process `to` the preferred leader, and waits until it leads. Any member may ask.
@@ -417,7 +439,7 @@ impl Shard {
     /// The newest member table that this replica knows. To start a process that has been added or
     /// moved, give the table to [`crate::config::Builder::members`].
     pub fn members(&self) -> Arc<MemberTable> {
-        self.instance.live.table()
+        self.instance.members()
     }
 
     /// Adds, moves or removes a member, and waits until the change is committed. Any member may ask,
@@ -446,7 +468,7 @@ impl Shard {
     /// # Errors
     /// [`Error::Refused`] if no replica can save, and [`Error::Unfinished`] after `timeout`.
     pub fn snapshot(&self, timeout: Duration) -> Result<u64, Error> {
-        refuse_in_callback("the snapshot")?;
+        self.check_command("the snapshot")?;
         let before = self.replica_status()?;
         self.poll(
             "the snapshot",
@@ -500,7 +522,7 @@ impl Shard {
     }
 
     fn write_backup(&self, output: &mut dyn Output, timeout: Duration) -> Result<u64, Error> {
-        refuse_in_callback("a backup")?;
+        self.check_command("a backup")?;
         let snapshot = || self.snapshot(timeout);
         super::backup::local::write(
             &self.instance,
@@ -537,12 +559,17 @@ impl Shard {
     /// is left alone. [`Error::Refused`] inside a method of any host.
     pub fn shutdown(&self) -> Result<(), Error> {
         refuse_in_callback("shutdown")?;
-        end(&self.lifecycle, &self.links)?;
+        self.instance.end()?;
         self.check_failure()
     }
 
     fn check_failure(&self) -> Result<(), Error> {
-        self.instance.runtime.failure().map_or(Ok(()), |reason| Err(Error::ended(Some(reason))))
+        self.instance.failure().map_or(Ok(()), |reason| Err(Error::ended(Some(reason))))
+    }
+
+    fn check_command(&self, operation: &str) -> Result<(), Error> {
+        refuse_in_callback(operation)?;
+        self.instance.check_found(|| Error::Refused(format!("{operation}: {SEARCHING}")))
     }
 
     /// Calls `begin`, and then `step` until it has a result. Until then it says what it waits for.
@@ -553,7 +580,7 @@ impl Shard {
         begin: impl FnOnce() -> Result<(), Error>,
         step: impl Fn() -> Result<Result<T, String>, Error>,
     ) -> Result<T, Error> {
-        refuse_in_callback(operation)?;
+        self.check_command(operation)?;
         let began = Instant::now();
         begin()?;
         loop {
@@ -569,8 +596,9 @@ impl Shard {
     }
 
     fn replica_status(&self) -> Result<output::Status, Error> {
-        let runtime = &self.instance.runtime;
-        let groups = runtime.status().map_err(|why| unanswered("status", runtime, why))?;
+        let groups = self.instance.observe(|Instance { runtime, .. }| {
+            runtime.status().map_err(|why| unanswered("status", runtime, why))
+        })?;
         groups.into_iter().next().map(|(_, status)| status).ok_or(Error::ShutDown)
     }
 
@@ -581,24 +609,15 @@ impl Shard {
 
 impl Drop for Shard {
     fn drop(&mut self) {
-        let (lifecycle, links) = (self.lifecycle.clone(), self.links.clone());
+        let launch = self.instance.clone();
         // A failure has been logged, and nobody is left to return it to.
-        let shut_down = move || _ = end(&lifecycle, &links);
+        let shut_down = move || _ = launch.end();
         if in_callback() {
-            self.lifecycle.end_in_background(shut_down);
+            self.instance.lifecycle().end_in_background(shut_down);
         } else {
             shut_down();
         }
     }
-}
-
-fn end(lifecycle: &Lifecycle, links: &[PartitionLink]) -> Result<(), Error> {
-    let result = lifecycle.end();
-    // A thread that is stuck in the host would keep its submitters waiting.
-    for link in links {
-        link.receipts.close();
-    }
-    result
 }
 
 /// A verdict as a step of [`Shard::poll`].

@@ -1,5 +1,6 @@
 //! What a running replica consists of, and the steps by which it starts.
 
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use crate::config::cluster::{voters_of, ClusterFile, ListedShard};
@@ -10,8 +11,10 @@ use crate::runtime::{
     Bound, Cluster, MembersConfig, Runtime, RuntimeConfig, RuntimeHost, StartError, Storage,
     Threads,
 };
-use crate::storage::disk;
-use crate::transport::ClusterPeers;
+use crate::storage::disk::files::LockError;
+use crate::storage::disk::{self, DiskError, FileSystem, RealFiles};
+use crate::storage::snapshot::spill_directory;
+use crate::transport::{listen, own_addresses, ClusterPeers};
 use crate::types::cluster::Listing;
 
 use super::last_backup::LastBackup;
@@ -55,22 +58,25 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
-    /// For the temporary replica of `search.rs`.
+    /// For the stand-in of `search.rs`.
     pub(super) fn of_unlisted(stand_in: Configuration) -> Result<Self, Error> {
-        let mut prepared = Self::load(stand_in)?;
+        let mut prepared = Self::load(Arc::new(LiveConfiguration::new(stand_in)))?;
         prepared.config.start.is_unlisted = true;
         Ok(prepared)
     }
 
     pub(super) fn of_listed(configuration: Configuration) -> Result<Self, Error> {
-        let prepared = Self::load(configuration)?;
+        Self::of_member(Arc::new(LiveConfiguration::new(configuration)))
+    }
+
+    fn of_member(live: Arc<LiveConfiguration>) -> Result<Self, Error> {
+        let prepared = Self::load(live)?;
         let _scope = prepared.live.names().enter();
         describe(&prepared.live.get(), &prepared.config);
         Ok(prepared)
     }
 
-    fn load(configuration: Configuration) -> Result<Self, Error> {
-        let live = Arc::new(LiveConfiguration::new(configuration));
+    fn load(live: Arc<LiveConfiguration>) -> Result<Self, Error> {
         let (_scope, configuration) = (live.names().enter(), live.get());
         let tls =
             certificates::load(&configuration).map_err(|it| Error::Invalid(it.to_string()))?;
@@ -122,6 +128,72 @@ impl Prepared {
             control_problem: OnceLock::new(),
         };
         Ok((instance, threads))
+    }
+}
+
+/// The parts of a replica that its handle needs before the process has been found in the member table.
+pub(super) struct Reserved {
+    live: Arc<LiveConfiguration>,
+    cluster: Option<(Cluster, ClusterPeers)>,
+}
+
+impl Reserved {
+    /// Also finds the errors of the start that do not depend on the member table.
+    pub fn new(unlisted: &Configuration, stand_in: &Configuration) -> Result<Self, Error> {
+        let settings = &unlisted.settings;
+        let data_dir = unlisted.arguments.data_dir.as_ref().or(settings.data_dir.as_ref());
+        if let Some(directory) = data_dir {
+            check_lock(&disk::group_directory(directory, GroupId(0)))?;
+        } else if settings.spill_bytes > 0 && settings.spill_dir.is_some() {
+            spill_directory(settings.spill_dir.as_deref()).map_err(StartError::Spill)?;
+        }
+        let with_port = |(host, port): &(String, Option<u16>)| Some((host.clone(), (*port)?));
+        let places: Vec<_> = settings.listen.iter().filter_map(with_port).collect();
+        if !places.is_empty() {
+            own_addresses(&places).and_then(|it| listen(&it)).map_err(StartError::Transport)?;
+        }
+        let live = Arc::new(LiveConfiguration::new(stand_in.clone()));
+        Ok(Self { live, cluster: cluster_of(unlisted)? })
+    }
+
+    pub fn live(&self) -> &Arc<LiveConfiguration> {
+        &self.live
+    }
+
+    pub fn cluster(&self) -> Option<Cluster> {
+        self.cluster.as_ref().map(|(cluster, _)| cluster.clone())
+    }
+
+    pub fn prepare(self, listed: Configuration) -> Result<Prepared, Error> {
+        self.live.replace(listed);
+        let mut prepared = Prepared::of_member(self.live)?;
+        if let Some(((cluster, peers), (known, early))) =
+            prepared.config.cluster.as_mut().zip(self.cluster)
+        {
+            if peers.place != early.place {
+                return Err(Error::Invalid(format!(
+                    "the process was started as {}, but the cluster file now makes it {}; restart it",
+                    early.place, peers.place
+                )));
+            }
+            (*cluster, peers.channels) = (known, early.channels);
+        }
+        Ok(prepared)
+    }
+}
+
+/// Fails unless the directory of a Raft log can be created and locked.
+fn check_lock(directory: &Path) -> Result<(), Error> {
+    let created = RealFiles.create_directory(directory).map_err(LockError::Io);
+    match created.and_then(|()| RealFiles.lock(&directory.join("LOCK"))) {
+        Ok(_released) => Ok(()),
+        Err(LockError::Held { pid }) => {
+            Err(StartError::Disk(DiskError::Locked { directory: directory.into(), pid }).into())
+        }
+        Err(LockError::Io(error)) => Err(Error::Io(format!(
+            "cannot use {}: {error}; check raft.data_dir",
+            directory.display()
+        ))),
     }
 }
 

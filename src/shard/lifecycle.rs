@@ -93,9 +93,14 @@ impl Lifecycle {
             self.leave_endpoint();
             return Err(Error::Unfinished(unfinished.threads.join("; ")));
         }
+        self.close_endpoint();
+        Ok(())
+    }
+
+    /// Releases the status port and the control socket.
+    pub(super) fn close_endpoint(&self) {
         let endpoint = self.endpoint.lock().take();
         drop(endpoint);
-        Ok(())
     }
 
     /// Does not wait for the endpoint's thread, which may be waiting for a stuck event loop.

@@ -56,6 +56,15 @@ impl LiveConfiguration {
         self.current.read().unwrap_or_else(PoisonError::into_inner).1.clone()
     }
 
+    /// Continues as if the process had been started with `configuration`.
+    pub fn replace(&self, configuration: Configuration) {
+        let table = configuration.topology.member_table();
+        self.names.replace(table.members.iter().map(|member| (member.id, member.name.clone())));
+        *self.first.lock().unwrap_or_else(PoisonError::into_inner) = table.clone();
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) =
+            (Arc::new(configuration), table);
+    }
+
     fn first(&self) -> Arc<MemberTable> {
         self.first.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -125,12 +134,8 @@ impl MemberObserver for LiveConfiguration {
     }
 
     fn renumbered(&self, table: &Arc<MemberTable>, me: ProcessId) {
-        self.names.replace(table.members.iter().map(|member| (member.id, member.name.clone())));
         log::info!("the member table of the shard takes precedence over the files");
-        *self.first.lock().unwrap_or_else(PoisonError::into_inner) = table.clone();
-        let configuration = Arc::new(self.get().with_members(table.clone(), me));
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) =
-            (configuration, table.clone());
+        self.replace(self.get().with_members(table.clone(), me));
     }
 
     fn store_members(&self) -> Result<Arc<MemberTable>, String> {

@@ -6,6 +6,7 @@
 // - `pending.rs`, `receipts.rs`, `state.rs`: results that arrive later
 // - `instance.rs`, `lifecycle.rs`: what a running replica consists of, and how it starts and ends
 // - `search.rs`: how a process that its files do not list finds itself in the member table
+// - `launch.rs`: lets a handle work during that search
 // - `commands/`: the commands of the host and the operator
 // - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
 // - `backup/`, `last_backup.rs`: backups for the command, for the host and for a cluster
@@ -25,6 +26,7 @@ mod handle;
 mod host;
 mod instance;
 mod last_backup;
+mod launch;
 mod lifecycle;
 mod live_configuration;
 mod memory_plan;
@@ -67,6 +69,7 @@ pub use state::State;
 
 pub(crate) use commands::unanswered;
 pub(crate) use instance::{Instance, Prepared};
+pub(crate) use launch::IfUnlisted;
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use live_configuration::LiveConfiguration;
 pub(crate) use search::prepare;

@@ -8,6 +8,7 @@ use crate::config::{self, Builder, Configuration};
 use crate::ffi::boundary::infallible;
 use crate::ffi::{exiting, forked, logging, mako_raft_status};
 use crate::helper::in_callback;
+use crate::shard::IfUnlisted;
 use crate::sys::signals;
 use crate::{Error, Shard};
 
@@ -33,12 +34,58 @@ pub struct mako_raft_pair {
     pub value: *const c_char,
 }
 
-/// Starts the replica named `process` of the shard that the YAML `files` describe, and returns
-/// without waiting for its peers. The variables MAKO_RAFT_* apply. `*host` is copied. `*shard` is
-/// stored before the first callback can run, and is null after an error.
+/// Starts the replica named `process` of the shard that the YAML `files` describe, and never waits
+/// for its peers. The variables MAKO_RAFT_* apply. `*host` is copied. `*shard` is stored before the
+/// first callback can run, and is null after an error.
+///
+/// The files of a shard with raft.shard_name need not list the process. The replica then searches for
+/// a member table that does, for as long as it takes. The handle works meanwhile: the role is
+/// "unformed", logs get MAKO_RAFT_NOT_LEADER, read barriers MAKO_RAFT_UNAVAILABLE, and commands
+/// MAKO_RAFT_ORDER. An error that only the table reveals, such as a busy port, reaches the host
+/// through mako_raft_shard_state and the callback `replica_failed`.
 ///
 /// Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting; MAKO_RAFT_IO if the port or
 /// the data directory cannot be used.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_launch(
+    process: *const c_char,
+    files: *const *const c_char,
+    file_count: usize,
+    host: *const mako_raft_host,
+    shard: *mut *mut mako_raft_shard,
+) -> mako_raft_status {
+    // SAFETY: the caller gives C strings, an array of `file_count`, a host and a variable.
+    unsafe {
+        start(host, shard, IfUnlisted::SearchInBackground, || {
+            from_files(process, files, file_count)
+        })
+    }
+}
+
+/// The same without files, and without the variables MAKO_RAFT_*. The replicas that create a shard
+/// must be given the same `members` in the same order; the first one is the preferred leader.
+/// `settings` are keys of the `raft` section, such as "data_dir" or "tls.ca".
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_launch_with(
+    process: *const c_char,
+    partitions: u32,
+    members: *const mako_raft_pair,
+    member_count: usize,
+    settings: *const mako_raft_pair,
+    setting_count: usize,
+    host: *const mako_raft_host,
+    shard: *mut *mut mako_raft_shard,
+) -> mako_raft_status {
+    // SAFETY: the caller gives C strings, arrays with these counts, a host and a variable.
+    unsafe {
+        start(host, shard, IfUnlisted::SearchInBackground, || {
+            from_pairs(process, partitions, members, member_count, settings, setting_count)
+        })
+    }
+}
+
+/// As mako_raft_shard_launch, but it blocks during the search, and returns the errors after it too.
+/// If `process` is mistyped in a named shard, it therefore never returns.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_shard_start(
     process: *const c_char,
@@ -48,19 +95,10 @@ pub unsafe extern "C" fn mako_raft_shard_start(
     shard: *mut *mut mako_raft_shard,
 ) -> mako_raft_status {
     // SAFETY: the caller gives C strings, an array of `file_count`, a host and a variable.
-    unsafe {
-        start(host, shard, || {
-            let files =
-                elements(files, file_count, "files")?.iter().map(|&file| string(file, "a file"));
-            let files = files.collect::<Result<Vec<_>, _>>()?;
-            Ok(config::from_files(&files, &string(process, "process")?)?)
-        })
-    }
+    unsafe { start(host, shard, IfUnlisted::Wait, || from_files(process, files, file_count)) }
 }
 
-/// The same without files, and without the variables MAKO_RAFT_*. Every replica must be given the
-/// same `members` in the same order; the first one is the preferred leader. `settings` are keys of
-/// the `raft` section, such as "data_dir" or "tls.ca".
+/// As mako_raft_shard_launch_with, but it blocks as mako_raft_shard_start does.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_shard_start_with(
     process: *const c_char,
@@ -74,18 +112,50 @@ pub unsafe extern "C" fn mako_raft_shard_start_with(
 ) -> mako_raft_status {
     // SAFETY: the caller gives C strings, arrays with these counts, a host and a variable.
     unsafe {
-        start(host, shard, || {
-            let mut builder = Builder::new(&string(process, "process")?).partitions(partitions);
-            for member in elements(members, member_count, "members")? {
-                let name = string(member.name, "the name of a member")?;
-                builder = builder.member(&name, &string(member.value, "the address of a member")?);
-            }
-            for setting in elements(settings, setting_count, "settings")? {
-                let key = string(setting.name, "the key of a setting")?;
-                builder = builder.set(&key, &string(setting.value, "the value of a setting")?);
-            }
-            Ok(builder.build()?)
+        start(host, shard, IfUnlisted::Wait, || {
+            from_pairs(process, partitions, members, member_count, settings, setting_count)
         })
+    }
+}
+
+/// # Safety
+/// The arguments are as [`mako_raft_shard_launch`] requires.
+unsafe fn from_files(
+    process: *const c_char,
+    files: *const *const c_char,
+    file_count: usize,
+) -> Result<Configuration, Error> {
+    // SAFETY: by the caller's promise.
+    unsafe {
+        let files =
+            elements(files, file_count, "files")?.iter().map(|&file| string(file, "a file"));
+        let files = files.collect::<Result<Vec<_>, _>>()?;
+        Ok(config::from_files(&files, &string(process, "process")?)?)
+    }
+}
+
+/// # Safety
+/// The arguments are as [`mako_raft_shard_launch_with`] requires.
+unsafe fn from_pairs(
+    process: *const c_char,
+    partitions: u32,
+    members: *const mako_raft_pair,
+    member_count: usize,
+    settings: *const mako_raft_pair,
+    setting_count: usize,
+) -> Result<Configuration, Error> {
+    // SAFETY: by the caller's promise.
+    unsafe {
+        let mut builder = Builder::new(&string(process, "process")?).partitions(partitions);
+        for member in elements(members, member_count, "members")? {
+            let name = string(member.name, "the name of a member")?;
+            builder = builder.member(&name, &string(member.value, "the address of a member")?);
+        }
+        for setting in elements(settings, setting_count, "settings")? {
+            let key = string(setting.name, "the key of a setting")?;
+            builder = builder.set(&key, &string(setting.value, "the value of a setting")?);
+        }
+        Ok(builder.build()?)
     }
 }
 
@@ -94,6 +164,7 @@ pub unsafe extern "C" fn mako_raft_shard_start_with(
 unsafe fn start(
     host: *const mako_raft_host,
     handle: *mut *mut mako_raft_shard,
+    if_unlisted: IfUnlisted,
     configure: impl FnOnce() -> Result<Configuration, Error>,
 ) -> mako_raft_status {
     forked::watch();
@@ -107,7 +178,7 @@ unsafe fn start(
         not_null(handle, "shard")?;
         exiting::watch();
         signals::blocked(|| {
-            let (shard, threads) = Shard::bind(configure()?, host.clone())?;
+            let (shard, unstarted) = Shard::bind(configure()?, host.clone(), if_unlisted)?;
             let shard = Arc::new(shard);
             let owned = mako_raft_shard {
                 _registration: Registration::new(&shard)?,
@@ -117,7 +188,7 @@ unsafe fn start(
             let owned = Box::into_raw(Box::new(owned));
             unsafe { *handle = owned };
             // SAFETY: a failed start has ended its threads, so nothing else uses the handle.
-            shard.lifecycle.start(threads).inspect_err(|_| unsafe {
+            shard.instance.start(unstarted).inspect_err(|_| unsafe {
                 *handle = std::ptr::null_mut();
                 drop(Box::from_raw(owned));
             })
@@ -149,7 +220,7 @@ pub unsafe extern "C" fn mako_raft_shard_free(shard: *mut mako_raft_shard) {
         // SAFETY: null or a live handle.
         let Some(handle) = (unsafe { shard.as_ref() }) else { return };
         let (replica, pointer) = (handle.shard.clone(), AtomicPtr::new(shard));
-        let lifecycle = replica.lifecycle.clone();
+        let launch = replica.instance.clone();
         let free = move || {
             if !matches!(replica.shutdown(), Err(Error::Unfinished(_))) {
                 // SAFETY: made by `Box::into_raw` in `start`, and no callback is left that could use it.
@@ -157,8 +228,8 @@ pub unsafe extern "C" fn mako_raft_shard_free(shard: *mut mako_raft_shard) {
             }
         };
         if in_callback() {
-            lifecycle.instance().runtime.stop();
-            lifecycle.end_in_background(free);
+            launch.stop();
+            launch.lifecycle().end_in_background(free);
         } else {
             free();
         }

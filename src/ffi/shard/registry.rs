@@ -43,6 +43,6 @@ pub fn end_callbacks() {
     let deadline = Instant::now() + EXIT_PATIENCE;
     let shards = SHARDS.lock().take();
     for shard in shards.iter().flatten().filter_map(Weak::upgrade) {
-        shard.instance.runtime.end_callbacks(deadline.saturating_duration_since(Instant::now()));
+        shard.instance.end_callbacks(deadline);
     }
 }

@@ -159,7 +159,7 @@ impl Cluster {
     }
 
     /// The event loop has ended.
-    pub(in crate::runtime) fn shut_down(&self) {
+    pub(crate) fn shut_down(&self) {
         *locked(&self.0.wakeup) = None;
         self.0.channels.shut_down();
     }
