@@ -1358,6 +1358,19 @@ mako_raft_status mako_raft_shard_try_submit(const struct mako_raft_shard *shard,
                                             size_t length,
                                             struct mako_raft_receipt **receipt);
 
+// `*receipt` is a new handle that is ready once mako_raft_shard_try_submit may no longer return
+// MAKO_RAFT_QUEUE_FULL for a log of `length` bytes: the queue has space and no transfer is in
+// progress, or this replica has lost its leadership or has ended. It is ready at once if that is
+// already so, and its result is always MAKO_RAFT_OK.
+//
+// It reserves nothing, so watch again if the next attempt is refused too. Make that attempt on one
+// of your own threads, because a submission inside a callback ignores the limits of the queue.
+// Errors: MAKO_RAFT_INVALID for an unknown partition.
+mako_raft_status mako_raft_shard_watch_queue(const struct mako_raft_shard *shard,
+                                             uint32_t partition,
+                                             size_t length,
+                                             struct mako_raft_receipt **receipt);
+
 // For a host with `failover` callbacks: as mako_raft_promise. For another host it returns
 // MAKO_RAFT_INVALID.
 mako_raft_status mako_raft_shard_promise(const struct mako_raft_shard *shard,

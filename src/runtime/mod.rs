@@ -58,6 +58,7 @@ pub(crate) use host::HostBuffer;
 pub use host::{Applier, CommittedLog, HostLog, Loss, ProfileContext, Resume, RuntimeHost};
 pub use host::{Cluster, ExecutionStart, Worker, WorkerGate};
 pub use members::{MemberObserver, MembersConfig};
+pub(crate) use partition::Watcher;
 pub use partition::{Attempt, Partition, PartitionCounters, Refusal, Waited};
 pub use report::{LoopReport, ReplicaState};
 pub use shutdown::SHUTDOWN_PATIENCE;

@@ -177,6 +177,22 @@ impl Shard {
         self.receipt(partition, self.destination(partition)?.try_submit(log))
     }
 
+    /// Completes once [`Shard::try_submit`] may no longer return [`Error::QueueFull`] for a log of
+    /// `length` bytes: the queue has space and no transfer is in progress, or this replica has lost
+    /// its leadership or has ended. It completes at once if that is already so.
+    ///
+    /// It reserves nothing, so watch again if the next attempt is refused too. The only error is
+    /// [`Error::Invalid`] for an unknown partition.
+    #[must_use = "call `.wait()` or `.await` before the next attempt"]
+    pub fn watch_queue(&self, partition: u32, length: usize) -> Pending<()> {
+        let (completer, result) = pending();
+        match self.partition(partition) {
+            Ok(found) => found.watch_queue(length, Box::new(completer)),
+            Err(error) => completer.complete(Err(error)),
+        }
+        result
+    }
+
     /// Like [`Shard::submit`], but it suspends the task instead of blocking the thread. It works on
     /// any executor. The first `.await` ends when the log is accepted, and the second with its result:
     ///

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 
 use super::pending::{pending, Completer, Pending};
 use super::Error;
+use crate::runtime::Watcher;
 
 /// A log that is committed, and has been applied on the replica that accepted it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,6 +73,16 @@ impl Drop for Receipts {
     /// A dropped completer would report [`Error::ShutDown`], which a host takes for a refusal.
     fn drop(&mut self) {
         self.close();
+    }
+}
+
+impl Watcher for Completer<()> {
+    fn is_abandoned(&self) -> bool {
+        Completer::is_abandoned(self)
+    }
+
+    fn notify(self: Box<Self>) {
+        self.complete(Ok(()));
     }
 }
 

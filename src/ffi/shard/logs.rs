@@ -53,6 +53,32 @@ pub unsafe extern "C" fn mako_raft_shard_try_submit(
     unsafe { submit(Shard::try_submit, shard, partition, log, length, receipt) }
 }
 
+/// `*receipt` is a new handle that is ready once mako_raft_shard_try_submit may no longer return
+/// MAKO_RAFT_QUEUE_FULL for a log of `length` bytes: the queue has space and no transfer is in
+/// progress, or this replica has lost its leadership or has ended. It is ready at once if that is
+/// already so, and its result is always MAKO_RAFT_OK.
+///
+/// It reserves nothing, so watch again if the next attempt is refused too. Make that attempt on one
+/// of your own threads, because a submission inside a callback ignores the limits of the queue.
+/// Errors: MAKO_RAFT_INVALID for an unknown partition.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_watch_queue(
+    shard: *const mako_raft_shard,
+    partition: u32,
+    length: usize,
+    receipt: *mut *mut mako_raft_receipt,
+) -> mako_raft_status {
+    let begin = |shard: &Shard| {
+        let space = shard.watch_queue(partition, length);
+        match space.wait_timeout(timeout(0)) {
+            Err(error @ Error::Invalid(_)) => Err(error),
+            _ => Ok(Awaited::Event(space)),
+        }
+    };
+    // SAFETY: the caller gives a live handle and a variable.
+    unsafe { receipt::issue(shard, receipt, begin) }
+}
+
 /// # Safety
 /// The caller gives a live handle, `length` bytes, and null or a variable.
 unsafe fn submit(

@@ -7,7 +7,7 @@ use std::time::Instant;
 use super::apply_queue::ApplyQueue;
 use super::buffers::Buffers;
 use super::group_state::GroupState;
-use super::intake::{Attempt, Intake, IntakeLimits, Submission, STEP};
+use super::intake::{Attempt, Intake, IntakeLimits, Submission, Watcher, STEP};
 use super::ledger::{Ledger, PartitionCounters, Waited};
 use super::refusal::Refusal;
 use crate::ids::{GroupId, PartitionId, ProcessId, Slot};
@@ -107,6 +107,11 @@ impl Partition {
         self.check_failure()?;
         let mut attempt = Attempt::default();
         self.reported(self.intake.try_submit(log, &mut attempt), &attempt)
+    }
+
+    /// Notifies `watcher` once [`Self::try_submit`] may no longer find the queue full.
+    pub(crate) fn watch_queue(&self, length: usize, watcher: Box<dyn Watcher>) {
+        self.intake.watch(length, watcher);
     }
 
     /// Like [`Self::submit`], but suspends the task, with no time limit. A log whose future is

@@ -9,6 +9,7 @@
 mod chunks;
 mod compression;
 mod waiters;
+mod watchers;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -27,6 +28,8 @@ use crate::runtime::threads::wakeup::Wakeup;
 use chunks::Chunks;
 use compression::Compressor;
 use waiters::{Waiter, Waiters};
+pub use watchers::Watcher;
+use watchers::Watchers;
 
 /// Longer logs get their own chunks. Copying this much costs as much as taking the lock again.
 const OWN_CHUNK_BYTES: usize = 16 << 10;
@@ -92,6 +95,7 @@ struct Queue {
     closings: u64,
     chunks: Chunks,
     waiters: Waiters,
+    watchers: Watchers,
     /// Of all accepted logs and promises.
     highest_timestamp: u64,
     /// The count of queued bytes has been reset for good.
@@ -131,6 +135,8 @@ pub struct Intake {
     /// A waiter counts itself before it reads `queued_bytes`, and [`Intake::release`] subtracts
     /// before it reads this, so one of them sees the other.
     waiting: AtomicUsize,
+    /// The same for the watchers. Written under the lock.
+    is_watched: AtomicBool,
     buffers: Arc<Buffers>,
     ledger: Ledger,
     wakeup: Arc<Wakeup>,
@@ -148,7 +154,7 @@ impl Intake {
     ) -> Self {
         let queue =
             Mutex::new(Queue { gate: Some(Gate::Closed { leader: None }), ..Queue::default() });
-        let (is_filled, queued_bytes, waiting, ledger) = Default::default();
+        let (is_filled, queued_bytes, waiting, is_watched, ledger) = Default::default();
         Self {
             partition,
             origin,
@@ -159,6 +165,7 @@ impl Intake {
             is_filled,
             queued_bytes,
             waiting,
+            is_watched,
             buffers,
             ledger,
             wakeup,
@@ -223,6 +230,39 @@ impl Intake {
             place: None,
             is_accepted: false,
         }
+    }
+
+    /// Notifies `watcher` once a log of this length would not have to wait, which may be at once.
+    pub(super) fn watch(&self, length: usize, watcher: Box<dyn Watcher>) {
+        let mut queue = locked(&self.queue);
+        self.is_watched.store(true, Ordering::SeqCst);
+        if self.would_wait(&queue, length) {
+            let abandoned = queue.watchers.add(length, watcher);
+            drop(queue);
+            drop(abandoned);
+        } else {
+            drop(queue);
+            watcher.notify();
+        }
+    }
+
+    fn would_wait(&self, queue: &Queue, length: usize) -> bool {
+        !matches!(queue.gate, None | Some(Gate::Closed { .. } | Gate::NoOps { .. }))
+            && length <= self.limits.max_log_bytes
+            && !self.may_pass(queue, length + PER_LOG_BYTES)
+    }
+
+    fn notify_watchers(&self) {
+        if !self.is_watched.load(Ordering::SeqCst) {
+            return;
+        }
+        let mut queue = locked(&self.queue);
+        let mut watchers = std::mem::take(&mut queue.watchers);
+        let ready = watchers.take(|length| !self.would_wait(&queue, length));
+        self.is_watched.store(!watchers.is_empty(), Ordering::SeqCst);
+        queue.watchers = watchers;
+        drop(queue);
+        ready.notify();
     }
 
     /// Returns `None` if the log is neither accepted nor refused yet.
@@ -416,7 +456,7 @@ impl Intake {
     }
 
     fn capacity(&self) -> usize {
-        self.capacity.load(Ordering::Relaxed)
+        self.capacity.load(Ordering::SeqCst)
     }
 
     fn queue_full(&self, waited: Duration) -> Refusal {
@@ -452,6 +492,7 @@ impl Intake {
     }
 
     fn wake_at_most(&self, count: usize) {
+        self.notify_watchers();
         if self.waiting.load(Ordering::SeqCst) == 0 {
             return;
         }
@@ -498,9 +539,10 @@ impl Intake {
         self.wake_waiting();
     }
 
-    /// Accepted logs stay, even if they exceed it. Waiters see it at the next release.
+    /// Accepted logs stay, even if they exceed it.
     pub fn set_capacity(&self, bytes: usize) {
-        self.capacity.store(bytes, Ordering::Relaxed);
+        self.capacity.store(bytes, Ordering::SeqCst);
+        self.wake_waiting();
     }
 
     /// No submission sees the former gate after this call.
@@ -529,6 +571,7 @@ impl Intake {
 
     /// A task that is not polled must not keep the waiters after it from seeing their refusal.
     fn wake_all(&self) {
+        self.notify_watchers();
         let waiters = locked(&self.queue).waiters.fitting(usize::MAX).cloned().collect::<Vec<_>>();
         for waiter in waiters {
             waiter.wake();

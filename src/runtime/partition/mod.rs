@@ -22,7 +22,7 @@ pub use apply_worker::ApplyWorker;
 pub use buffers::Buffers;
 pub use group_state::GroupState;
 pub use handle::Partition;
-pub use intake::{Attempt, IntakeLimits};
+pub use intake::{Attempt, IntakeLimits, Watcher};
 pub use ledger::{PartitionCounters, Waited};
 pub use refusal::Refusal;
 pub use wake_chain::WakeChain;
