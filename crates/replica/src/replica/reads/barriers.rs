@@ -1,6 +1,6 @@
 //! The reads that were started on this replica and have not ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{LogIndex, MemberId, Term, Time};
 use crate::types::read::ReadError;
@@ -35,7 +35,10 @@ pub enum Obstacle {
 /// Reads are numbered in order, so one request covers all that began before it.
 #[derive(Debug, Default)]
 pub struct Barriers {
+    /// Those with an index come first, and their indexes never fall.
     reads: BTreeMap<u64, Read>,
+    /// The same reads by deadline. A turn thus looks only at those that end.
+    deadlines: BTreeSet<(Time, u64)>,
     last: u64,
     request: Option<Request>,
     /// The last read that needs only its index, and its deadline, until it has that index.
@@ -49,6 +52,7 @@ impl Barriers {
     pub fn start(&mut self, deadline: Time) -> u64 {
         self.last += 1;
         self.reads.insert(self.last, Read { deadline, index: None });
+        self.deadlines.insert((deadline, self.last));
         self.last
     }
 
@@ -96,9 +100,12 @@ impl Barriers {
         if let Some((probe, _)) = self.probe.take_if(|(probe, _)| *probe <= read) {
             self.probed = Some((probe, index));
         }
-        let unanswered =
-            self.reads.range_mut(..=read).rev().take_while(|(_, it)| it.index.is_none());
-        unanswered.for_each(|(_, read)| read.index = Some(index));
+        // The answer is valid for earlier reads too. They may have a higher index, from a leader
+        // that was deposed before it had committed anything.
+        let covered = self.reads.range_mut(..=read).rev().map(|(_, it)| &mut it.index);
+        for known in covered.take_while(|known| known.is_none_or(|known| known > index)) {
+            *known = Some(index);
+        }
     }
 
     /// Ends the reads that are complete or late. `delivered` means nothing during an `obstacle`.
@@ -110,18 +117,25 @@ impl Barriers {
         mut end: impl FnMut(u64, Result<(), ReadError>),
     ) {
         self.probe.take_if(|(_, deadline)| *deadline <= now);
-        self.reads.retain(|&id, read| {
-            let result = match (obstacle, read.index) {
+        while let Some(first) = self.reads.first_entry() {
+            let result = match (obstacle, first.get().index) {
                 (Some(Obstacle::Lasting(error)), _) => Err(error),
                 (None, Some(index)) if index <= delivered => Ok(()),
-                _ if now < read.deadline => return true,
-                (Some(Obstacle::Temporary(error)), _) => Err(error),
-                (None, Some(_)) => Err(ReadError::Behind),
-                (None, None) => Err(ReadError::NoLeader),
+                _ => break,
             };
+            let (id, read) = first.remove_entry();
+            self.deadlines.remove(&(read.deadline, id));
             end(id, result);
-            false
-        });
+        }
+        while let Some(&(_, id)) = self.deadlines.first().filter(|(deadline, _)| *deadline <= now) {
+            self.deadlines.pop_first();
+            let error = match (obstacle, self.reads.remove(&id).and_then(|read| read.index)) {
+                (Some(Obstacle::Temporary(error) | Obstacle::Lasting(error)), _) => error,
+                (None, Some(_)) => ReadError::Behind,
+                (None, None) => ReadError::NoLeader,
+            };
+            end(id, Err(error));
+        }
     }
 }
 
@@ -169,6 +183,30 @@ mod tests {
         assert_eq!(poll(&mut barriers, 6, Time(0)), []);
         assert_eq!(poll(&mut barriers, 9, Time(0)), [(1, Ok(())), (2, Ok(()))]);
         assert_eq!(poll(&mut barriers, 9, LATE), [(third, Err(ReadError::NoLeader))]);
+    }
+
+    #[test]
+    fn the_index_of_a_deposed_leader_holds_up_no_read_once_its_successor_has_answered() {
+        let mut barriers = Barriers::default();
+        let [first, second] = [LATE; 2].map(|deadline| barriers.start(deadline));
+        barriers.set_index(first, LogIndex(90));
+        barriers.set_index(second, LogIndex(7));
+        assert_eq!(poll(&mut barriers, 7, Time(0)), [(first, Ok(())), (second, Ok(()))]);
+    }
+
+    #[test]
+    fn many_reads_share_one_request_and_each_ends_once() {
+        let mut barriers = Barriers::default();
+        for deadline in (1..=1_000).rev() {
+            barriers.start(Time(deadline));
+        }
+        let requests = [(); 2].map(|()| barriers.due_request(leader(1), Time(0)));
+        assert_eq!(requests, [Some(1_000), None]);
+        assert_eq!(poll(&mut barriers, 7, Time(1)), [(1_000, Err(ReadError::NoLeader))]);
+        barriers.set_index(1_000, LogIndex(7));
+        let rest = Vec::from_iter((1..1_000).map(|read| (read, Ok(()))));
+        assert_eq!(poll(&mut barriers, 7, LATE), rest);
+        assert!(barriers.is_empty() && barriers.deadlines.is_empty());
     }
 
     #[test]
