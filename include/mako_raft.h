@@ -442,6 +442,16 @@ typedef void (*mako_raft_failure_callback)(void *context, const char *reason);
 // other result the database is reloaded. That result is the reason, as for `apply`.
 typedef const char *(*mako_raft_undo_callback)(void *context, uint64_t cut);
 
+// The members of one shard whose published texts are known. Free it with mako_raft_published_free.
+typedef struct mako_raft_published {
+    // The length of both arrays.
+    size_t count;
+    // The names of those members, in ascending order.
+    const char *const *members;
+    // The text of each.
+    const char *const *texts;
+} mako_raft_published;
+
 // Stores a hash of the partition's database in `*digest`, and the version of the hash function in
 // `*version`. Equal contents must give equal digests on every replica, and only digests of the same
 // version are compared. After false, this replica is left out of the check.
@@ -508,10 +518,10 @@ typedef struct mako_raft_host {
     // False: the database changes only in `apply`. True: the leader executes a transaction and
     // then submits its log, as Mako does.
     bool executes_before_submit;
-    // With `executes_before_submit` and without `pause`: one of MAKO_RAFT_STEP_DOWN_....
+    // With `executes_before_submit`: one of MAKO_RAFT_STEP_DOWN_....
     int32_t on_step_down;
     // With `executes_before_submit`: both `pause` and `resume`, or neither. They work as in
-    // mako_raft_register_pause, and imply MAKO_RAFT_STEP_DOWN_RELOAD.
+    // mako_raft_register_pause, and imply MAKO_RAFT_STEP_DOWN_RELOAD unless `on_step_down` is set.
     mako_raft_pause_callback pause;
     // See `pause`.
     mako_raft_pause_callback resume;
@@ -544,6 +554,17 @@ typedef struct mako_raft_state {
     const char *role;
     // The same for the database, such as "clean" or "loading".
     const char *database;
+    // The Raft term, or 0 before this process has joined a shard.
+    uint64_t term;
+    // The length of `members` and `published`.
+    size_t member_count;
+    // The names of all members, including learners and this one.
+    const char *const *members;
+    // What each has given to mako_raft_shard_publish. It is null if that member has published
+    // nothing, or is not connected to this one.
+    const char *const *published;
+    // See mako_raft_shard_host_format.
+    uint32_t host_format;
 } mako_raft_state;
 
 // One partition's counters. submitted = accepted + refused, and
@@ -626,6 +647,14 @@ typedef struct mako_raft_extended_host {
     struct mako_raft_failover_callbacks failover;
     // Optional, with `failover`. A deposed leader then needs no snapshot.
     mako_raft_undo_callback undo;
+    // The newest format of its own logs and snapshots that this host can read, as in
+    // mako_raft_set_host_format. mako_raft_shard_host_format says which it may write.
+    uint32_t format;
+    // With `failover`: the highest timestamp that this host can handle, as in
+    // mako_raft_set_timestamp_limit. 0 means that its timestamps do not run out.
+    uint64_t timestamp_limit;
+    // The limit to assume for a member that has declared none. 0 means `timestamp_limit`.
+    uint64_t unreported_timestamp_limit;
 } mako_raft_extended_host;
 
 #ifdef __cplusplus
@@ -1239,6 +1268,22 @@ void mako_raft_set_host_format(uint32_t newest);
 // It waits for the library's event loop.
 uint32_t mako_raft_host_format(void);
 
+// As mako_raft_shard_publish, for the default shard. It can be called at any time, and holds until
+// the shutdown.
+mako_raft_status mako_raft_publish(const char *text);
+
+// Returns what this process and the connected members of the default shard have published. A new text
+// takes a moment to appear. The list is empty before mako_raft_setup2. The call does not block.
+struct mako_raft_published *mako_raft_get_published(void);
+
+// The same for the connected voters of another shard. The list is empty on a learner, and for this
+// shard or an unknown one. The result is null for null.
+struct mako_raft_published *mako_raft_cluster_get_published(const struct mako_raft_cluster *cluster,
+                                                            uint32_t shard);
+
+// Frees a list and its texts. Null is ignored.
+void mako_raft_published_free(struct mako_raft_published *published);
+
 // Whether the digest that this thread is computing is no longer wanted, because of an election, a
 // timeout or a shutdown. The callback should then return at once; its result is ignored. False
 // outside a digest callback. It takes no lock.
@@ -1411,8 +1456,9 @@ mako_raft_status mako_raft_shard_set_persisted(const struct mako_raft_shard *sha
                                                uint64_t slot);
 
 // For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
-// would no longer block. That happens inside this call if the outcome is known, and otherwise on
-// another thread, even if the receipt has been freed. The callback may read and free the receipt.
+// would no longer block. That happens inside this call if the outcome is known. Otherwise it happens
+// on a thread of the library or inside the call that decides the outcome, such as a shutdown, even
+// if the receipt has been freed. The callback may read and free the receipt.
 //
 // Errors: MAKO_RAFT_ORDER if the receipt already has a callback.
 mako_raft_status mako_raft_receipt_notify(const struct mako_raft_receipt *receipt,
@@ -1457,6 +1503,21 @@ mako_raft_status mako_raft_shard_watch_state(const struct mako_raft_shard *shard
 
 // Frees a state and its texts. Null is ignored.
 void mako_raft_state_free(struct mako_raft_state *state);
+
+// Publishes a short text, such as the address for this replica's clients, in place of the last one.
+// The empty text withdraws it. Members find it in their mako_raft_state, and the voters of other
+// shards with mako_raft_cluster_get_published. It is not stored, and the call does not block.
+//
+// Errors: MAKO_RAFT_INVALID unless it is at most 512 bytes of UTF-8 without control characters;
+// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
+mako_raft_status mako_raft_shard_publish(const struct mako_raft_shard *shard,
+                                         const char *text);
+
+// As mako_raft_host_format, for the `format` of an extended host. It does not block, and is 0 for null.
+uint32_t mako_raft_shard_host_format(const struct mako_raft_shard *shard);
+
+// As mako_raft_timestamp_limit. It is 0 for null.
+uint64_t mako_raft_shard_timestamp_limit(const struct mako_raft_shard *shard);
 
 // Whether this replica leads and accepts logs; false for null. Another replica may have taken over
 // without its knowledge, so this does not replace mako_raft_shard_read_barrier.

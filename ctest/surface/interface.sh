@@ -81,8 +81,9 @@ fi
 "$NM" -D --defined-only "$2" | awk '{ print $3 }' >"$work/exported"
 failed=0
 for reference in "${@:3}"; do
-  # This structure states its size, so it may grow. failover/c_abi.c passes each earlier size.
-  missing=$(LC_ALL=C comm -23 "$reference" "$work/now" | sed '/^struct mako_raft_extended_host: [0-9]* bytes$/d')
+  # Two structures may grow: the library allocates the state, and the extended host states its size.
+  # failover/c_abi.c passes each earlier size.
+  missing=$(LC_ALL=C comm -23 "$reference" "$work/now" | sed -E '/^struct mako_raft_(extended_host|state): [0-9]* bytes$/d')
   functions=$(grep -v '^[A-Z]' "$reference" | grep -o '\bmako_raft_[a-z0-9_]*(' | tr -d '(' | sort -u)
   for function in $functions; do
     grep -qx "$function" "$work/exported" || missing+=$'\n'"$function, which the library no longer exports"

@@ -105,6 +105,7 @@ fn policy(settings: u8) -> Policy {
         claims: Claims {
             is_named: name.is_some(),
             has_lineage: (settings & 64 != 0).then_some(settings & 128 != 0),
+            reads_texts: true,
         },
     };
     let tls = [TlsMode::Off, TlsMode::Optional, TlsMode::Required][usize::from(settings & 3) % 3];

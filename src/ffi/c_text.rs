@@ -26,6 +26,37 @@ pub(super) fn own(text: &str) -> CString {
     CString::new(&text[..end]).expect("cut before the first NUL")
 }
 
+/// A copy that C keeps until [`free`].
+pub(super) fn leak(text: &str) -> *const c_char {
+    own(text).into_raw()
+}
+
+/// # Safety
+/// `text` is null, or comes from [`leak`] and is given back once.
+pub(super) unsafe fn free(text: *const c_char) {
+    if !text.is_null() {
+        // SAFETY: by the caller's promise.
+        drop(unsafe { CString::from_raw(text.cast_mut()) });
+    }
+}
+
+/// An array that C keeps until [`free_array`]. A missing text is null.
+pub(super) fn leak_array<'a>(texts: impl Iterator<Item = Option<&'a String>>) -> *const *const c_char {
+    let array: Box<[_]> = texts.map(|text| text.map_or(std::ptr::null(), |it| leak(it))).collect();
+    Box::into_raw(array).cast_const().cast()
+}
+
+/// # Safety
+/// `first` comes from [`leak_array`] with `count` texts, and is given back once.
+pub(super) unsafe fn free_array(first: *const *const c_char, count: usize) {
+    // SAFETY: by the caller's promise.
+    unsafe {
+        for text in Box::from_raw(std::ptr::slice_from_raw_parts_mut(first.cast_mut(), count)) {
+            free(text);
+        }
+    }
+}
+
 /// Copies a C string that is only shown to people: what is not UTF-8 is replaced.
 ///
 /// # Safety

@@ -28,6 +28,7 @@ pub mod leadership;
 pub mod snapshot;
 pub mod step_down;
 pub mod failover;
+pub mod published;
 pub mod shard;
 pub mod counters;
 pub mod logging;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use super::host::FailoverHost;
 use super::{directory, lifecycle, registration, submission, HelperError};
 use crate::runtime::Cluster;
-use crate::types::snapshot::TimestampLimits;
 
 /// Turns the watermark on, until the shutdown. `host` replaces the leader and follower callbacks,
 /// the pause callbacks and the step-down declaration.
@@ -51,12 +50,11 @@ pub fn cluster() -> Option<Cluster> {
 /// has reported none. The library reports and warns, but the host must stop at [`timestamp_limit`].
 /// It can be called at any time, and holds until the shutdown.
 pub fn set_timestamp_limit(own: u64, unreported: u64) {
-    registration::step_down().set_timestamp_limits(TimestampLimits { own, unreported });
+    registration::step_down().declare_about_data(|it| it.with_timestamp_limit(own, unreported));
 }
 
 /// The lowest such limit among the members. An absent one counts with its last report to this process.
 /// It waits for the event loop, and is `None` without a declaration or a running member.
 pub fn timestamp_limit() -> Option<u64> {
-    let groups = lifecycle::instance()?.runtime.status().ok()?;
-    groups.iter().map(|(_, status)| Some(status.watermark?.limit?.timestamp)).min()?
+    lifecycle::instance()?.runtime.timestamp_limit()
 }

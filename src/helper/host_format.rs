@@ -5,7 +5,7 @@ use super::{lifecycle, registration};
 /// Declares the newest format that this host can read. It can be called at any time after `setup`, and
 /// holds until the shutdown. A host that never calls it has format 0.
 pub fn set_host_format(newest: u32) {
-    registration::step_down().set_format(newest);
+    registration::step_down().declare_about_data(|it| it.with_format(newest));
 }
 
 /// The newest format that the host may write: the lowest among the members, including learners. An

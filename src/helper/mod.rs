@@ -17,6 +17,7 @@ mod microbench;
 #[doc(hidden)]
 pub mod network_client;
 mod noops;
+mod published;
 mod registration;
 mod stats;
 mod callback_value;
@@ -38,6 +39,7 @@ pub use failover::{cluster, promise, register_failover, replay_floor, set_timest
 pub use host::DigestCallback;
 pub use registration::register_digest;
 pub use host_format::{host_format, set_host_format};
+pub use published::{publish, published};
 pub use epoch::{epoch, set_epoch};
 pub(crate) use directory::is_set_up;
 pub use leadership::{is_leader, leader, leader_site, request_snapshot, restore_alone, set_preferred_leader, upgrade_to_leader};

@@ -13,7 +13,7 @@ use super::event_loop::{EventLoop, LoopHandle, PendingRead, ReadEnd};
 use super::host::RuntimeHost;
 use super::log_writer::LogWriter;
 use super::partition::Partition;
-use super::report::LoopReport;
+use super::report::{LoopReport, MemberTexts};
 use super::shutdown::{Shutdown, SHUTDOWN_PATIENCE};
 use super::snapshot::StoreThread;
 use super::startup::{self, Handles, Threads};
@@ -146,6 +146,11 @@ impl Runtime {
         self.event_loop.failure()
     }
 
+    /// What the processes of this shard have published.
+    pub fn texts(&self) -> MemberTexts {
+        self.event_loop.texts()
+    }
+
     /// `None` once the event loop has ended.
     pub fn snapshot_store(&self) -> Option<SnapshotStore> {
         self.store.upgrade().map(|thread| thread.store().clone())
@@ -193,6 +198,12 @@ impl Runtime {
     /// See [`LoopReport::groups`].
     pub fn status(&self) -> Result<Vec<(GroupId, Status)>, NoAnswer> {
         self.event_loop.requests().ask(|it| it.groups().status())
+    }
+
+    /// The lowest limit on timestamps among the members, if the host has declared one.
+    pub fn timestamp_limit(&self) -> Option<u64> {
+        let groups = self.status().ok()?;
+        groups.iter().map(|(_, status)| Some(status.watermark?.limit?.timestamp)).min()?
     }
 
     /// See [`LoopReport::peers`].

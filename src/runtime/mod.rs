@@ -56,11 +56,11 @@ pub use handle::{Bound, Runtime};
 #[cfg(test)]
 pub(crate) use host::HostBuffer;
 pub use host::{Applier, CommittedLog, HostLog, Loss, ProfileContext, Resume, RuntimeHost};
-pub use host::{Cluster, ExecutionStart, Worker, WorkerGate};
+pub use host::{Cluster, Declarations, ExecutionStart, Worker, WorkerGate};
 pub use members::{MemberObserver, MembersConfig};
 pub(crate) use partition::Watcher;
 pub use partition::{Attempt, Partition, PartitionCounters, Refusal, Waited};
-pub use report::{LoopReport, ReplicaState};
+pub use report::{LoopReport, MemberTexts, ReplicaState};
 pub use shutdown::SHUTDOWN_PATIENCE;
 pub use snapshot::{Cancellation, StateReader, StateWriter};
 pub use startup::Threads;

@@ -1,8 +1,8 @@
 //! What the event loop reports about itself.
 
-use crate::ids::{GroupId, ProcessId};
+use crate::ids::{GroupId, ProcessId, Term};
 use crate::replica::output::{PeerView, Status};
-use crate::transport::TransportCounters;
+use crate::transport::{PublishedText, TransportCounters};
 use crate::types::link::LinkError;
 use crate::types::snapshot::DatabaseState;
 use crate::types::status::Role;
@@ -34,4 +34,17 @@ pub struct ReplicaState {
     pub has_quorum: bool,
     /// The state of the host's database.
     pub database: DatabaseState,
+    /// The Raft term.
+    pub term: Term,
+    /// The newest format that the host may write.
+    pub host_format: u32,
+}
+
+/// What the processes of this shard have published.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemberTexts {
+    /// The text of this process.
+    pub own: PublishedText,
+    /// Those of the connected peers that have one.
+    pub peers: Vec<(ProcessId, PublishedText)>,
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::config::{GroupConfig, RuntimeConfig};
 use super::error::StartError;
 use super::event_loop::{
-    EventLoop, Group, GroupParts, LoopHandle, Memory, Poller, FIRST_TRANSPORT_TOKEN,
+    EventLoop, Group, GroupParts, LoopHandle, Memory, Poller, Texts, FIRST_TRANSPORT_TOKEN,
 };
 use super::host::{
     Cluster, NotifierThread, ProfileContext, ProfileSource, RuntimeHost, Surroundings,
@@ -121,7 +121,8 @@ pub(super) fn bind(
     };
     let tick = Duration::from_millis(config.timing.tick_ms.max(1));
     let memory = Memory::new(parts.offload.prefaulter().clone(), config.memory_share.clone());
-    let event_loop = EventLoop::new(handle.clone(), transport, groups, memory, origin, tick);
+    let texts = Texts::new(parts.host.clone(), cluster.cloned());
+    let event_loop = EventLoop::new(handle.clone(), transport, groups, memory, texts, origin, tick);
     Ok((handles, Threads { event_loop, poller, parts }))
 }
 

@@ -16,7 +16,8 @@ use crate::runtime::{
     Applier, Cancellation, Cluster, CommittedLog, ExecutionStart, Loss, ProfileContext,
     ReplicaState, Resume,
 };
-use crate::runtime::{RuntimeHost, StateReader, StateWriter};
+use crate::runtime::{Declarations, MemberTexts, RuntimeHost, StateReader, StateWriter};
+use crate::transport::PublishedText;
 use crate::types::digest::Digest;
 use crate::types::snapshot::{HostKind, HostProfile, OnStepDown, SaveMode};
 
@@ -37,6 +38,7 @@ pub(super) struct Adapter {
     savers: Vec<PartitionSaver>,
     has_digest: bool,
     has_undo: bool,
+    declarations: Declarations,
     links: Arc<[PartitionLink]>,
     state: Arc<StateWatch>,
 }
@@ -58,6 +60,7 @@ impl Adapter {
             has_snapshots: host.has_snapshots(),
             has_digest: host.has_digest(),
             has_undo: host.has_undo(),
+            declarations: host.declarations(),
             host,
             links,
             state,
@@ -122,13 +125,13 @@ impl RuntimeHost for Adapter {
                     HostKind::ExecutesFirst { on_step_down, can_pause: false }
                 }
                 Execution::BeforeSubmitWithPause => HostKind::declared(OnStepDown::Reload, true),
+                Execution::BeforeSubmitWithPauseAnd(it) => HostKind::declared(it, true),
                 Execution::WithWatermark => HostKind::WithWatermark,
             },
             has_digest: self.has_digest,
             has_undo: self.has_undo && self.uses_watermark(),
-            timestamp_limits: None,
-            format: 0,
             follows_at_once: true,
+            ..self.declarations.profile()
         }
     }
 
@@ -138,6 +141,15 @@ impl RuntimeHost for Adapter {
 
     fn state_changed(&self, state: ReplicaState) {
         self.state.publish(state);
+    }
+
+    fn published_text(&self) -> PublishedText {
+        self.state.own_text()
+    }
+
+    fn texts_changed(&self, texts: &MemberTexts) {
+        // The state is closed only after the event loop has ended.
+        let _ = self.state.change_texts(|known| known.peers.clone_from(&texts.peers));
     }
 
     fn ended(&self, failure: Option<String>) {

@@ -11,6 +11,7 @@ use crate::config::Configuration;
 use crate::ids::{PartitionId, ProcessId, Slot};
 use crate::replica::output;
 use crate::runtime::{in_callback, Partition, Refusal};
+use crate::transport::PublishedText;
 use crate::types::members::{MemberRequest, Verdict};
 use crate::types::read::ReadError;
 use crate::types::snapshot::{RefusalKind, RequestState};
@@ -374,6 +375,34 @@ impl Shard {
     #[must_use = "call `.wait()` or `.await` to get the new state"]
     pub fn state_changed(&self, seen: u64) -> Pending<State> {
         self.state.changed(seen, self.check_failure())
+    }
+
+    /// Publishes a short text, such as the address for this replica's clients, in place of the last
+    /// one. The empty text withdraws it. Members find it in [`State::published`], and the voters of
+    /// other shards in [`super::Cluster::published`]. It is not stored, and the call never blocks.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for more than 512 bytes or a control character, and as [`Shard::state`].
+    pub fn publish(&self, text: &str) -> Result<(), Error> {
+        let text = PublishedText::new(text).map_err(Error::Invalid)?;
+        self.check_failure()?;
+        self.state.change_texts(|texts| texts.own = text)
+    }
+
+    /// The newest format that the host may write: the lowest that a member has
+    /// [declared](super::Declarations::with_format), including learners. An absent member counts with
+    /// its last report to this process, and one that was never heard as 0, so the result can fall.
+    ///
+    /// It is 0 until the shard has committed level 10, after the replica has ended, and on a learner
+    /// of partitions with different voters. It never blocks.
+    pub fn host_format(&self) -> u32 {
+        self.state.host_format()
+    }
+
+    /// The lowest [limit on timestamps](super::Declarations::with_timestamp_limit) among the members.
+    /// It waits for the event loop, and is `None` without a declaration or a running member.
+    pub fn timestamp_limit(&self) -> Option<u64> {
+        self.instance.runtime.timestamp_limit()
     }
 
     /// Blocks until the state satisfies `condition`, and returns it.

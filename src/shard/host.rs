@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::runtime::ExecutionStart;
-use crate::runtime::{Cancellation, Cluster};
+use crate::runtime::{Cancellation, Cluster, Declarations};
 use crate::types::digest::Digest;
 use crate::types::snapshot::{OnStepDown, SaveMode};
 
@@ -30,6 +30,9 @@ pub enum Execution {
     ///
     #[doc = include_str!("watermark_example.md")]
     WithWatermark,
+    /// Like [`Execution::BeforeSubmitWithPause`], for a host that does something other than
+    /// [`OnStepDown::Reload`] if it steps down without a pause.
+    BeforeSubmitWithPauseAnd(OnStepDown),
 }
 
 /// A committed log.
@@ -194,6 +197,11 @@ pub trait Host: Send + Sync + 'static {
     /// Asked once, at the start.
     fn execution(&self) -> Execution {
         Execution::AfterCommit
+    }
+
+    /// Asked once, at the start: the format of its logs and snapshots, and the limit of its timestamps.
+    fn declarations(&self) -> Declarations {
+        Declarations::default()
     }
 
     /// Asked once, at the start. With `false`, `save` and `load` are never called, and the Raft log

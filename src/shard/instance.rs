@@ -1,5 +1,6 @@
 //! What a running replica consists of, and the steps by which it starts.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -32,6 +33,11 @@ pub(crate) struct Instance {
 }
 
 impl Instance {
+    /// What the members have published, by name.
+    pub fn published(&self) -> BTreeMap<String, String> {
+        self.live.name_texts(&self.runtime.texts())
+    }
+
     /// Creates the files that only describe the replica again if they are missing. Call it regularly.
     pub(super) fn restore_optional_files(&self) {
         let Some(data_dir) = &self.runtime.data_dir else { return };

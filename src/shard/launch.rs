@@ -17,6 +17,7 @@ use super::{
     Cluster, DatabaseState, Error, Host, Instance, Lifecycle, MemberTable, Prepared, Role,
 };
 use crate::config::Configuration;
+use crate::ids::Term;
 use crate::runtime::threads::roster::host_stack_bytes;
 use crate::runtime::{mark_own_thread, ReplicaState, Threads, SHUTDOWN_PATIENCE};
 use crate::sys::joining::{is_this, join_before};
@@ -99,6 +100,8 @@ impl Launch {
             leader: None,
             has_quorum: false,
             database: DatabaseState::default(),
+            term: Term(0),
+            host_format: 0,
         });
         let adapter = Arc::new(Adapter::new(host, partitions, state.clone()));
         let launch = Self::new(state, &adapter, reserved.cluster());

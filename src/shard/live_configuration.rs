@@ -1,6 +1,7 @@
 //! Keeps the configuration of a running process in line with the member table, and stores the table
 //! and the record of the lineage.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::JoinHandle;
@@ -8,7 +9,7 @@ use std::thread::JoinHandle;
 use crate::config::members::{self, other_shards, Address, MemberTable};
 use crate::config::{description, Configuration};
 use crate::ids::ProcessId;
-use crate::runtime::MemberObserver;
+use crate::runtime::{MemberObserver, MemberTexts};
 use crate::sys::descriptors;
 use crate::types::cluster::{Place, ShardMember};
 use crate::types::introduction::LineageRecord;
@@ -63,6 +64,14 @@ impl LiveConfiguration {
         *self.first.lock().unwrap_or_else(PoisonError::into_inner) = table.clone();
         *self.current.write().unwrap_or_else(PoisonError::into_inner) =
             (Arc::new(configuration), table);
+    }
+
+    /// The texts of the current members, by name.
+    pub fn name_texts(&self, texts: &MemberTexts) -> BTreeMap<String, String> {
+        let (own, table) = ((self.get().topology.me, texts.own.clone()), self.table());
+        let all = texts.peers.iter().chain([&own]).filter(|(_, text)| !text.is_empty());
+        all.filter_map(|(id, text)| Some((table.get(*id)?.name.clone(), text.as_str().to_owned())))
+            .collect()
     }
 
     fn first(&self) -> Arc<MemberTable> {

@@ -47,7 +47,7 @@ pub mod verdict;
 #[doc(inline)]
 pub use crate::runtime::Cancellation;
 #[doc(inline)]
-pub use crate::runtime::{Cluster, ExecutionStart, Worker, WorkerGate};
+pub use crate::runtime::{Cluster, Declarations, ExecutionStart, Worker, WorkerGate};
 #[doc(inline)]
 pub use crate::transport::{Channel, ChannelError};
 pub use crate::types::cluster::{RunningEpoch, ShardMember};

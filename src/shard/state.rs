@@ -1,13 +1,15 @@
 //! The state that a host can read without blocking, and wait on.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::error::Error;
 use super::live_configuration::LiveConfiguration;
 use super::pending::{pending, Completer, Pending};
-use crate::runtime::ReplicaState;
+use crate::runtime::{MemberTexts, ReplicaState};
+use crate::transport::PublishedText;
 use crate::types::snapshot::DatabaseState;
 use crate::types::status::Role;
 
@@ -28,6 +30,15 @@ pub struct State {
     pub has_quorum: bool,
     /// The state of the host's database.
     pub database: DatabaseState,
+    /// The Raft term, or 0 before this process has joined a shard.
+    pub term: u64,
+    /// The names of all members, including learners, in the order of the member table.
+    pub members: Vec<String>,
+    /// What this replica and the members that are connected to it have
+    /// [published](crate::Shard::publish), by name.
+    pub published: BTreeMap<String, String>,
+    /// See [`Shard::host_format`](crate::Shard::host_format).
+    pub host_format: u32,
 }
 
 /// The current [`State`], and the waits for the next one.
@@ -39,19 +50,26 @@ pub(super) struct StateWatch {
 struct Inner {
     /// An error before the start and after the end.
     current: Result<State, Error>,
+    texts: MemberTexts,
     waiting: Vec<Completer<State>>,
 }
 
 impl StateWatch {
     pub fn new(live: Arc<LiveConfiguration>) -> Self {
-        Self {
-            live,
-            inner: Mutex::new(Inner { current: Err(Error::ShutDown), waiting: Vec::new() }),
-        }
+        let (texts, waiting) = Default::default();
+        Self { live, inner: Mutex::new(Inner { current: Err(Error::ShutDown), texts, waiting }) }
     }
 
     pub fn current(&self) -> Result<State, Error> {
         self.inner.lock().current.clone()
+    }
+
+    pub fn host_format(&self) -> u32 {
+        self.inner.lock().current.as_ref().map_or(0, |state| state.host_format)
+    }
+
+    pub fn own_text(&self) -> PublishedText {
+        self.inner.lock().texts.own.clone()
     }
 
     /// Completes once the version is not `seen`. An error in `health` completes it at once, because
@@ -59,15 +77,17 @@ impl StateWatch {
     pub fn changed(&self, seen: u64, health: Result<(), Error>) -> Pending<State> {
         let (completer, result) = pending();
         let mut inner = self.inner.lock();
-        let current = health.and_then(|()| inner.current.clone());
-        if !current.as_ref().is_ok_and(|state| state.version == seen) {
-            completer.complete(current);
+        if health.is_err() || !inner.current.as_ref().is_ok_and(|state| state.version == seen) {
+            completer.complete(health.and_then(|()| inner.current.clone()));
             return result;
         }
         // A host that polls with a timeout must not make the list grow.
         let mut abandoned = Vec::new();
         if inner.waiting.len() == inner.waiting.capacity() {
             abandoned.extend(inner.waiting.extract_if(.., |it| it.is_abandoned()));
+            // Without this space, every further call might search the list again.
+            let kept = inner.waiting.len();
+            inner.waiting.reserve(kept);
         }
         inner.waiting.push(completer);
         drop(inner);
@@ -76,23 +96,54 @@ impl StateWatch {
 
     /// Only the event loop publishes.
     pub fn publish(&self, state: ReplicaState) {
-        let ReplicaState { role, is_leader, leader, has_quorum, database } = state;
-        let leader = leader.map(|it| self.live.get().topology.name_of(it).to_owned());
-        let version = self.current().map_or(0, |state| state.version) + 1;
-        self.set(Ok(State { version, role, is_leader, leader, has_quorum, database }));
+        let ReplicaState { role, is_leader, leader, has_quorum, database, term, host_format } =
+            state;
+        let inner = self.inner.lock();
+        let next = State {
+            version: inner.current.as_ref().map_or(0, |state| state.version),
+            role,
+            is_leader,
+            leader: leader.map(|it| self.live.get().topology.name_of(it).to_owned()),
+            has_quorum,
+            database,
+            term: term.0,
+            members: self.live.table().members.iter().map(|it| it.name.clone()).collect(),
+            published: self.live.name_texts(&inner.texts),
+            host_format,
+        };
+        Self::set(inner, Ok(next));
+    }
+
+    /// The host changes its own text, and the event loop those of the peers.
+    ///
+    /// # Errors
+    /// The replica has ended.
+    pub fn change_texts(&self, change: impl FnOnce(&mut MemberTexts)) -> Result<(), Error> {
+        let mut inner = self.inner.lock();
+        let current = inner.current.clone()?;
+        change(&mut inner.texts);
+        let published = self.live.name_texts(&inner.texts);
+        Self::set(inner, Ok(State { published, ..current }));
+        Ok(())
     }
 
     /// The replica has ended.
     pub fn close(&self, error: Error) {
-        self.set(Err(error));
+        Self::set(self.inner.lock(), Err(error));
     }
 
-    fn set(&self, current: Result<State, Error>) {
-        let next = Inner { current: current.clone(), waiting: Vec::new() };
-        let former = std::mem::replace(&mut *self.inner.lock(), next);
-        // Outside the lock, because a waker is the host's code.
-        for completer in former.waiting {
-            completer.complete(current.clone());
+    /// `next` still has the current version, which rises only if something else differs.
+    fn set(mut inner: MutexGuard<'_, Inner>, next: Result<State, Error>) {
+        if inner.current == next {
+            return;
+        }
+        let next = next.map(|state| State { version: state.version + 1, ..state });
+        inner.current = next.clone();
+        let waiting = std::mem::take(&mut inner.waiting);
+        // A waker is the host's code.
+        drop(inner);
+        for completer in waiting {
+            completer.complete(next.clone());
         }
     }
 }

@@ -58,7 +58,7 @@ pub unsafe extern "C" fn mako_raft_get_leader(leader: *mut mako_raft_cluster_lea
 
 /// # Safety
 /// `cluster` is null or a live handle.
-pub(super) unsafe fn with<T: Default>(
+pub(in crate::ffi) unsafe fn with<T: Default>(
     cluster: *const mako_raft_cluster,
     act: impl FnOnce(&Cluster) -> T,
 ) -> T {

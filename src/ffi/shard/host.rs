@@ -17,7 +17,8 @@ use crate::ffi::step_down::{self, mako_raft_pause_callback};
 use crate::ffi::{c_text, exiting, mako_raft_status};
 use crate::shard::OnStepDown;
 use crate::{
-    Cancellation, Digest, Error, Execution, ExecutionStart, Host, HostError, Log, SaveMode,
+    Cancellation, Declarations, Digest, Error, Execution, ExecutionStart, Host, HostError, Log,
+    SaveMode,
 };
 
 use super::digest::{mako_raft_digest_callback, DigestFunction};
@@ -117,10 +118,10 @@ pub struct mako_raft_host {
     /// False: the database changes only in `apply`. True: the leader executes a transaction and
     /// then submits its log, as Mako does.
     pub executes_before_submit: bool,
-    /// With `executes_before_submit` and without `pause`: one of MAKO_RAFT_STEP_DOWN_....
+    /// With `executes_before_submit`: one of MAKO_RAFT_STEP_DOWN_....
     pub on_step_down: i32,
     /// With `executes_before_submit`: both `pause` and `resume`, or neither. They work as in
-    /// mako_raft_register_pause, and imply MAKO_RAFT_STEP_DOWN_RELOAD.
+    /// mako_raft_register_pause, and imply MAKO_RAFT_STEP_DOWN_RELOAD unless `on_step_down` is set.
     pub pause: mako_raft_pause_callback,
     /// See `pause`.
     pub resume: mako_raft_pause_callback,
@@ -153,13 +154,22 @@ pub struct mako_raft_extended_host {
     pub failover: mako_raft_failover_callbacks,
     /// Optional, with `failover`. A deposed leader then needs no snapshot.
     pub undo: mako_raft_undo_callback,
+    /// The newest format of its own logs and snapshots that this host can read, as in
+    /// mako_raft_set_host_format. mako_raft_shard_host_format says which it may write.
+    pub format: u32,
+    /// With `failover`: the highest timestamp that this host can handle, as in
+    /// mako_raft_set_timestamp_limit. 0 means that its timestamps do not run out.
+    pub timestamp_limit: u64,
+    /// The limit to assume for a member that has declared none. 0 means `timestamp_limit`.
+    pub unreported_timestamp_limit: u64,
 }
 
-/// Programs that were compiled against 0.3.0 have no `undo`.
-const HOST_SIZES: [usize; 3] = [
+/// Programs that were compiled against 0.3.0 end before `undo`, and up to 0.5.0 before `format`.
+const HOST_SIZES: [usize; 4] = [
     size_of::<mako_raft_host>(),
     size_of::<mako_raft_extended_host>(),
     offset_of!(mako_raft_extended_host, undo),
+    offset_of!(mako_raft_extended_host, format),
 ];
 
 /// The callbacks of a [`mako_raft_host`], with its context.
@@ -178,6 +188,7 @@ pub(super) struct ForeignHost {
     save_mode: SaveMode,
     digest: DigestFunction,
     execution: Execution,
+    declarations: Declarations,
     failover: Option<failover::Callbacks>,
     /// For each callback above, whether it has returned once.
     has_returned: [AtomicBool; 10],
@@ -206,6 +217,9 @@ impl ForeignHost {
             digest,
             failover,
             undo,
+            format,
+            timestamp_limit,
+            unreported_timestamp_limit,
         } = unsafe {
             copy.as_mut_ptr().cast::<u8>().copy_from_nonoverlapping(host.cast(), length);
             copy.assume_init()
@@ -226,6 +240,7 @@ impl ForeignHost {
         if undo.is_some() && failover.is_none() {
             return Err(Error::Invalid("host.undo needs host.failover".to_owned()));
         }
+        let limits = (timestamp_limit, unreported_timestamp_limit);
         Ok(Self {
             context,
             apply: host.apply,
@@ -241,6 +256,7 @@ impl ForeignHost {
             save_mode: checked_save_mode(save_mode, host.save.is_some(), capture.is_some())?,
             digest: DigestFunction::new(digest),
             execution: execution_of(&host, try_apply.is_some(), failover.is_some())?,
+            declarations: declarations_of(format, limits, failover.is_some())?,
             failover,
             has_returned: Default::default(),
         })
@@ -269,6 +285,22 @@ fn checked_save_mode(value: i32, has_save: bool, has_capture: bool) -> Result<Sa
         mode => return Ok(mode),
     };
     Err(Error::Invalid(problem.to_owned()))
+}
+
+fn declarations_of(
+    format: u32,
+    timestamp_limits: (u64, u64),
+    has_failover: bool,
+) -> Result<Declarations, Error> {
+    let invalid = |text: &str| Err(Error::Invalid(text.to_owned()));
+    let declarations = Declarations::default().with_format(format);
+    match timestamp_limits {
+        (0, 0) => Ok(declarations),
+        (0, _) => invalid("host.unreported_timestamp_limit needs host.timestamp_limit"),
+        _ if !has_failover => invalid("host.timestamp_limit needs host.failover"),
+        (own, 0) => Ok(declarations.with_timestamp_limit(own, own)),
+        (own, unreported) => Ok(declarations.with_timestamp_limit(own, unreported)),
+    }
 }
 
 /// Also checks that the fields agree with each other.
@@ -306,9 +338,7 @@ fn execution_of(
         (false, ..) => invalid("host.pause and host.on_step_down need host.executes_before_submit"),
         (true, None, _) => Ok(Execution::BeforeSubmit(declaration)),
         (true, _, OnStepDown::Unknown | OnStepDown::Reload) => Ok(Execution::BeforeSubmitWithPause),
-        (true, ..) => {
-            invalid("host.pause implies MAKO_RAFT_STEP_DOWN_RELOAD, and host.on_step_down differs")
-        }
+        (true, ..) => Ok(Execution::BeforeSubmitWithPauseAnd(declaration)),
     }
 }
 
@@ -405,6 +435,10 @@ impl Host for ForeignHost {
 
     fn execution(&self) -> Execution {
         self.execution
+    }
+
+    fn declarations(&self) -> Declarations {
+        self.declarations
     }
 
     fn has_snapshots(&self) -> bool {

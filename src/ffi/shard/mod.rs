@@ -5,7 +5,7 @@
 //! - `lifecycle.rs`: the handle, from its start to its end
 //! - `logs.rs`: submissions, promises and the read barrier
 //! - `receipt.rs`: results that arrive later, and their notifications
-//! - `state.rs`: waits for changes of leader and state
+//! - `state.rs`: the state, its changes, and what the members publish and declare
 //! - `administration.rs`: status, leadership, members and snapshots
 //! - `registry.rs`: the open handles, which `exit()` and `fork()` must know about
 

@@ -105,8 +105,9 @@ impl Wake for ReadyCallback {
 }
 
 /// For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
-/// would no longer block. That happens inside this call if the outcome is known, and otherwise on
-/// another thread, even if the receipt has been freed. The callback may read and free the receipt.
+/// would no longer block. That happens inside this call if the outcome is known. Otherwise it happens
+/// on a thread of the library or inside the call that decides the outcome, such as a shutdown, even
+/// if the receipt has been freed. The callback may read and free the receipt.
 ///
 /// Errors: MAKO_RAFT_ORDER if the receipt already has a callback.
 #[no_mangle]

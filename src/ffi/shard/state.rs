@@ -1,10 +1,11 @@
-//! Reads the state of a shard handle, and waits for it to change.
+//! The state of a shard handle, its changes, and what the members publish and declare.
 
-use std::ffi::{c_char, CString};
+use std::ffi::c_char;
 
 use super::lifecycle::mako_raft_shard;
 use super::receipt::{self, mako_raft_receipt, Awaited};
-use super::{checked, not_null, required, store, timeout};
+use super::{checked, not_null, required, store, string, timeout};
+use crate::ffi::boundary::{infallible, reading};
 use crate::ffi::{c_text, mako_raft_status};
 use crate::State;
 
@@ -24,19 +25,45 @@ pub struct mako_raft_state {
     pub role: *const c_char,
     /// The same for the database, such as "clean" or "loading".
     pub database: *const c_char,
+    /// The Raft term, or 0 before this process has joined a shard.
+    pub term: u64,
+    /// The length of `members` and `published`.
+    pub member_count: usize,
+    /// The names of all members, including learners and this one.
+    pub members: *const *const c_char,
+    /// What each has given to mako_raft_shard_publish. It is null if that member has published
+    /// nothing, or is not connected to this one.
+    pub published: *const *const c_char,
+    /// See mako_raft_shard_host_format.
+    pub host_format: u32,
 }
 
 impl From<State> for mako_raft_state {
-    fn from(State { version, is_leader, has_quorum, leader, role, database }: State) -> Self {
-        let own = |text: String| c_text::own(&text).into_raw().cast_const();
-        let (role, database) = (own(role.to_string()), own(database.to_string()));
+    fn from(state: State) -> Self {
+        let State {
+            version,
+            is_leader,
+            has_quorum,
+            leader,
+            role,
+            database,
+            term,
+            members,
+            published,
+            host_format,
+        } = state;
         Self {
             version,
             is_leader,
             has_quorum,
-            leader: leader.map(own).unwrap_or_default(),
-            role,
-            database,
+            leader: leader.as_deref().map(c_text::leak).unwrap_or_default(),
+            role: c_text::leak(&role.to_string()),
+            database: c_text::leak(&database.to_string()),
+            term,
+            member_count: members.len(),
+            members: c_text::leak_array(members.iter().map(Some)),
+            published: c_text::leak_array(members.iter().map(|name| published.get(name))),
+            host_format,
         }
     }
 }
@@ -83,11 +110,43 @@ pub unsafe extern "C" fn mako_raft_state_free(state: *mut mako_raft_state) {
     if state.is_null() {
         return;
     }
-    // SAFETY: the state and its texts were made by `into_raw`, and are given back once.
+    // SAFETY: made by `mako_raft_shard_state`, and given back once and unchanged.
     unsafe {
-        let mako_raft_state { leader, role, database, .. } = *Box::from_raw(state);
-        for text in [leader, role, database].into_iter().filter(|text| !text.is_null()) {
-            drop(CString::from_raw(text.cast_mut()));
+        let state = Box::from_raw(state);
+        for text in [state.leader, state.role, state.database] {
+            c_text::free(text);
         }
+        c_text::free_array(state.members, state.member_count);
+        c_text::free_array(state.published, state.member_count);
     }
+}
+
+/// Publishes a short text, such as the address for this replica's clients, in place of the last one.
+/// The empty text withdraws it. Members find it in their mako_raft_state, and the voters of other
+/// shards with mako_raft_cluster_get_published. It is not stored, and the call does not block.
+///
+/// Errors: MAKO_RAFT_INVALID unless it is at most 512 bytes of UTF-8 without control characters;
+/// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_publish(
+    shard: *const mako_raft_shard,
+    text: *const c_char,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle and a C string.
+    checked(|| unsafe { required(shard, "shard")?.shard.publish(&string(text, "text")?) })
+}
+
+/// As mako_raft_host_format, for the `format` of an extended host. It does not block, and is 0 for null.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_host_format(shard: *const mako_raft_shard) -> u32 {
+    // SAFETY: null or a live handle.
+    reading(0, || unsafe { shard.as_ref() }.map_or(0, |handle| handle.shard.host_format()))
+}
+
+/// As mako_raft_timestamp_limit. It is 0 for null.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_timestamp_limit(shard: *const mako_raft_shard) -> u64 {
+    // SAFETY: null or a live handle.
+    let limit = || unsafe { shard.as_ref() }?.shard.timestamp_limit();
+    infallible(0, || limit().unwrap_or(0))
 }

@@ -16,6 +16,7 @@ use crate::runtime::{
     Applier, Cancellation, ExecutionStart, Loss, ProfileContext, Resume, RuntimeHost, StateReader,
     StateWriter,
 };
+use crate::transport::PublishedText;
 use crate::types::digest::Digest;
 use crate::types::snapshot::{HostKind, HostProfile, OnStepDown};
 
@@ -132,11 +133,14 @@ impl RuntimeHost for Callbacks {
             kind,
             has_digest: self.partitions.values().any(|it| it.has_digest()),
             has_undo: self.failover.as_ref().is_some_and(|host| host.has_undo()),
-            timestamp_limits: self.step_down.timestamp_limits(),
-            format: self.step_down.format(),
             // Mako submits a fixed time after its start, and never checks the result.
             follows_at_once: false,
+            ..self.step_down.about_data().profile()
         }
+    }
+
+    fn published_text(&self) -> PublishedText {
+        self.step_down.text()
     }
 
     fn persisted(&self, partition: PartitionId) -> Slot {

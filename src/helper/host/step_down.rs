@@ -1,10 +1,12 @@
 //! The host's declarations, and the pause callback that it has registered for the end of its leadership.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::runtime::threads::sync::locked;
-use crate::types::snapshot::{OnStepDown, SaveMode, TimestampLimits};
+use crate::runtime::Declarations;
+use crate::transport::PublishedText;
+use crate::types::snapshot::{OnStepDown, SaveMode};
 
 /// Stops and restarts the host's workers. Both methods run on the election thread, in order with
 /// the election callback.
@@ -20,8 +22,8 @@ pub trait PauseCallbacks: Send + Sync {
 pub struct StepDownSlot {
     declaration: Mutex<Option<OnStepDown>>,
     save_mode: Mutex<SaveMode>,
-    timestamp_limits: Mutex<Option<TimestampLimits>>,
-    format: AtomicU32,
+    about_data: Mutex<Declarations>,
+    text: Mutex<PublishedText>,
     pause: Mutex<Option<Arc<dyn PauseCallbacks>>>,
     version: AtomicU64,
     applies_after_commit: bool,
@@ -59,22 +61,22 @@ impl StepDownSlot {
         drop(replaced);
     }
 
-    pub(crate) fn set_timestamp_limits(&self, limits: TimestampLimits) {
-        *locked(&self.timestamp_limits) = Some(limits);
+    pub(crate) fn declare_about_data(&self, change: impl FnOnce(Declarations) -> Declarations) {
+        let mut declarations = locked(&self.about_data);
+        *declarations = change(*declarations);
         self.version.fetch_add(1, Ordering::Release);
     }
 
-    pub(super) fn timestamp_limits(&self) -> Option<TimestampLimits> {
-        *locked(&self.timestamp_limits)
+    pub(super) fn about_data(&self) -> Declarations {
+        *locked(&self.about_data)
     }
 
-    pub(crate) fn set_format(&self, newest: u32) {
-        self.format.store(newest, Ordering::Relaxed);
-        self.version.fetch_add(1, Ordering::Release);
+    pub(crate) fn set_text(&self, text: PublishedText) {
+        *locked(&self.text) = text;
     }
 
-    pub(super) fn format(&self) -> u32 {
-        self.format.load(Ordering::Relaxed)
+    pub(super) fn text(&self) -> PublishedText {
+        locked(&self.text).clone()
     }
 
     pub(super) fn declaration(&self) -> Option<OnStepDown> {

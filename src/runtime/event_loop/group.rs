@@ -60,6 +60,7 @@ impl Group {
             cluster: config.cluster.as_ref().map(|(cluster, _)| cluster.clone()),
             reads: HashMap::new(),
             published: None,
+            has_new_members: false,
             prefix: String::new(),
         };
         // The first turn decides whether the snapshot on disk is loaded, which depends on the host.

@@ -47,6 +47,8 @@ pub(super) struct Surroundings {
     pub reads: HashMap<u64, PendingRead>,
     /// The state that the host knows, if this group reports one.
     pub published: Option<ReplicaState>,
+    /// The events of this turn have changed the member table.
+    pub has_new_members: bool,
     /// Starts each log message.
     pub prefix: String,
 }
@@ -91,7 +93,17 @@ impl Surroundings {
             || (role != Role::Suspended && replica.sees_a_majority());
         // A drain closes the intakes without changing the gate.
         let is_leader = self.partitions.iter().next().is_some_and(Partition::is_leading);
-        ReplicaState { role, is_leader, leader, has_quorum, database: replica.database_state() }
+        // The members of another group may not read that format.
+        let format = replica.host_format().filter(|_| self.is_only_group);
+        ReplicaState {
+            role,
+            is_leader,
+            leader,
+            has_quorum,
+            database: replica.database_state(),
+            term: replica.term(),
+            host_format: format.map_or(0, |it| it.writable),
+        }
     }
 
     fn start_snapshot_task(&mut self, task: SnapshotTask) {
@@ -112,6 +124,7 @@ impl Surroundings {
         let voters = table.members.iter().filter(|member| member.is_voter());
         self.profile.set_has_other_voters(voters.clone().count() > 1);
         self.observe(|it| it.members_changed(table));
+        self.has_new_members = true;
         let peers = if is_fenced { Vec::new() } else { members::peers(table, self.me) };
         network.transport_mut().set_peers(peers);
         let voter =
@@ -302,7 +315,9 @@ impl Ports for GroupPorts<'_> {
         if self.group.published.is_some() {
             transport.set_has_lineage(replica.has_lineage());
         }
-        if changes_leader {
+        if std::mem::take(&mut self.group.has_new_members) && self.group.published.is_some() {
+            self.group.start_publishing(replica);
+        } else if changes_leader {
             self.group.publish_state(replica);
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! A turn takes everything that has arrived since the last one, so batches form without a timer.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::group::Group;
@@ -10,13 +10,14 @@ use super::groups::Groups;
 use super::memory::Memory;
 use super::network::Network;
 use super::poller::{Poller, Work};
+use super::texts::Texts;
 use crate::ids::Time;
 use crate::replica::Replica;
-use crate::runtime::report::LoopReport;
+use crate::runtime::report::{LoopReport, MemberTexts};
 use crate::runtime::requests::{Reply, Requests};
 use crate::runtime::threads::context::mark_event_loop;
 use crate::runtime::threads::failure::Failure;
-use crate::runtime::threads::sync::Latch;
+use crate::runtime::threads::sync::{locked, Latch};
 use crate::runtime::threads::ticks::Ticks;
 use crate::runtime::threads::wakeup::Wakeup;
 use crate::transport::Transport;
@@ -30,12 +31,14 @@ pub struct LoopHandle {
     failure: Arc<Failure>,
     first_turn: Latch,
     drained: Latch,
+    texts: Mutex<MemberTexts>,
 }
 
 impl LoopHandle {
     pub fn new(wakeup: Arc<Wakeup>) -> Self {
         let (failure, requests) = (Arc::new(Failure::new(wakeup.clone())), Requests::new(wakeup));
-        Self { requests, failure, first_turn: Latch::default(), drained: Latch::default() }
+        let (first_turn, drained, texts) = Default::default();
+        Self { requests, failure, first_turn, drained, texts }
     }
 
     pub fn requests(&self) -> &Requests<EventLoop> {
@@ -44,6 +47,10 @@ impl LoopHandle {
 
     pub fn failure(&self) -> &Arc<Failure> {
         &self.failure
+    }
+
+    pub fn texts(&self) -> MemberTexts {
+        locked(&self.texts).clone()
     }
 
     /// After the first turn, the gates are as the replica wants them.
@@ -61,6 +68,7 @@ impl LoopHandle {
         self.first_turn.open();
         self.drained.open();
         self.requests.close();
+        locked(&self.texts).peers.clear();
     }
 }
 
@@ -79,6 +87,7 @@ pub struct EventLoop {
     network: Network,
     groups: Groups,
     memory: Memory,
+    texts: Texts,
     phase: Phase,
     /// The instant of `Time(0)`.
     origin: Instant,
@@ -92,6 +101,7 @@ impl EventLoop {
         transport: Transport,
         groups: Vec<Group>,
         mut memory: Memory,
+        texts: Texts,
         origin: Instant,
         tick: Duration,
     ) -> Self {
@@ -102,6 +112,7 @@ impl EventLoop {
             network: Network::new(transport),
             groups,
             memory,
+            texts,
             phase: Phase::Serving,
             origin,
             ticks: Ticks::every(tick),
@@ -141,6 +152,9 @@ impl EventLoop {
         let time = self.time(now);
         let has_ticked = self.pass_time(now, time);
         let has_more_to_read = self.groups.receive(&mut self.network, time);
+        if let Some(texts) = self.texts.exchange(self.network.transport_mut(), has_ticked) {
+            *locked(&self.handle.texts) = texts;
+        }
         let replies = self.run_requests();
         self.groups.advance(&mut self.network, has_ticked, &self.handle.failure);
         if self.handle.failure.is_set() {

@@ -1,12 +1,13 @@
 //! What a host in a cluster shares with the event loop.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::replica::Replica;
 use crate::runtime::threads::sync::locked;
 use crate::runtime::threads::wakeup::Wakeup;
-use crate::transport::{Channel, ChannelError, Channels, ClusterLinks, Incident};
+use crate::transport::{Channel, ChannelError, Channels, ClusterLinks, Incident, PublishedText};
 use crate::types::cluster::{Place, RunningEpoch};
 
 /// The cluster of shards that this one belongs to. `docs/cluster.md` says what a host must do.
@@ -19,6 +20,8 @@ struct Shared {
     place: Place,
     epoch: Mutex<Arc<RunningEpoch>>,
     channels: Arc<Channels>,
+    /// The shard, name and text of the other shards' voters.
+    texts: Mutex<Vec<(u16, String, PublishedText)>>,
     clock: AtomicU64,
     /// The epoch of the backup that this replica should prepare, or 0.
     backup_epoch: AtomicU64,
@@ -53,6 +56,14 @@ impl Cluster {
     /// a start callback and the return of the next stop callback.
     pub fn epoch(&self) -> Arc<RunningEpoch> {
         locked(&self.0.epoch).clone()
+    }
+
+    /// What the voters of another shard have [published](crate::Shard::publish), by name. It has those
+    /// that are connected to this replica, and is therefore empty on a learner.
+    pub fn published(&self, shard: u32) -> BTreeMap<String, String> {
+        let texts = locked(&self.0.texts);
+        let of_shard = texts.iter().filter(|(number, ..)| u32::from(*number) == shard);
+        of_shard.map(|(_, name, text)| (name.clone(), text.as_str().to_owned())).collect()
     }
 
     /// Whether transactions of `epoch` can still be completed. Once it is false, a stop callback
@@ -140,6 +151,7 @@ impl Cluster {
             place,
             epoch,
             channels,
+            texts: Mutex::default(),
             clock,
             backup_epoch,
             has_backup_to_announce: false.into(),
@@ -161,7 +173,18 @@ impl Cluster {
     /// The event loop has ended.
     pub(crate) fn shut_down(&self) {
         *locked(&self.0.wakeup) = None;
+        locked(&self.0.texts).clear();
         self.0.channels.shut_down();
+    }
+
+    pub(in crate::runtime) fn collect_texts(&self, links: &ClusterLinks) {
+        let mut texts = locked(&self.0.texts);
+        let known = texts.iter().map(|(shard, name, text)| (*shard, name.as_str(), text));
+        if !known.eq(links.published()) {
+            let current = links.published();
+            *texts =
+                current.map(|(shard, name, it)| (shard, name.to_owned(), it.clone())).collect();
+        }
     }
 
     pub(in crate::runtime) fn set_epoch(&self, epoch: Option<Arc<RunningEpoch>>) {

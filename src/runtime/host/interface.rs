@@ -8,8 +8,9 @@ use super::log::HostLog;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::notifier::ExecutionStart;
 use crate::replica::output::Leadership;
-use crate::runtime::report::ReplicaState;
+use crate::runtime::report::{MemberTexts, ReplicaState};
 use crate::runtime::snapshot::{Cancellation, StateReader, StateWriter};
+use crate::transport::PublishedText;
 use crate::types::digest::Digest;
 use crate::types::snapshot::{HostProfile, OnStepDown};
 
@@ -51,8 +52,16 @@ pub trait RuntimeHost: Send + Sync {
     /// The last slot in the host's own files, or 0.
     fn persisted(&self, partition: PartitionId) -> Slot;
 
-    /// Called once before the threads start, and then after every change.
+    /// Called once before the threads start, and then after every change of the state or the members.
     fn state_changed(&self, _state: ReplicaState) {}
+
+    /// The text that this process publishes. Asked on every tick.
+    fn published_text(&self) -> PublishedText {
+        PublishedText::default()
+    }
+
+    /// The text of a peer has arrived, changed or gone.
+    fn texts_changed(&self, _texts: &MemberTexts) {}
 
     /// The event loop has ended, and every log is refused from now on.
     fn ended(&self, _failure: Option<String>) {}

@@ -12,6 +12,8 @@ mod network;
 mod replica;
 mod snapshot;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::types::status::words;
@@ -91,6 +93,9 @@ pub struct Report {
     /// Present if the host has declared a format.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_format: Option<HostFormat>,
+    /// What this process and the members that are connected to it have published, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub published: BTreeMap<String, String>,
     /// `None` without certificates.
     pub tls: Option<Tls>,
     /// On a leader whose commits have stalled: the causes.

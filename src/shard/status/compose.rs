@@ -1,5 +1,7 @@
 //! Makes a [`Report`] from a [`Sample`].
 
+use std::collections::BTreeMap;
+
 use crate::config::settings::Settings;
 use crate::ids::ProcessId;
 use crate::replica::output::{PeerView, Status};
@@ -70,6 +72,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
             .then(|| Membership { version: table.version.to_string(), table: table.to_text() }),
         bootstrap: settings.bootstrap.into(),
         last_backup_age_seconds: None,
+        published: BTreeMap::new(),
         control_socket_error: None,
         checks: status.and_then(|status| status.check).map(Checks::of),
         cluster: status

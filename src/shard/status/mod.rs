@@ -139,6 +139,7 @@ fn observe<'a>(instance: &Instance, configuration: &'a Configuration) -> (Report
     let sample = Sample::take(&instance.runtime, &configuration.topology);
     let report = Report {
         last_backup_age_seconds: instance.last_backup.age_seconds(),
+        published: instance.published(),
         control_socket_error: instance.control_problem.get().cloned(),
         ..compose::report(&sample, &configuration.settings, &instance.live.table())
     };

@@ -13,6 +13,7 @@ use super::frame::Decoder;
 use super::handshake::Greeting;
 use super::outbox::Outbox;
 pub use super::progress::Progress;
+use super::published::PublishedText;
 use super::settings::TransportCounters;
 
 /// What the room's shared receive buffer holds. Large enough that small frames cost few calls.
@@ -59,6 +60,8 @@ pub struct Connection {
     /// When the handshake was done.
     pub since: Time,
     decoder: Decoder,
+    /// The published text that the peer has been sent. `None` if it reads none.
+    sent_text: Option<PublishedText>,
     /// Length of the next read into the pool.
     read_bytes: usize,
 }
@@ -79,6 +82,7 @@ impl Connection {
             ending: false,
             since: now,
             decoder: Decoder::new(frame_bytes_max),
+            sent_text: greeting.claims.reads_texts.then(PublishedText::default),
             read_bytes: POOL_BYTES,
         }
     }
@@ -92,6 +96,18 @@ impl Connection {
     /// The link messages that have been read since the last call.
     pub fn take_link_messages(&mut self) -> impl Iterator<Item = Vec<u8>> + '_ {
         self.decoder.take_link_messages()
+    }
+
+    /// Queues `text` unless the peer has it. If the queue is full, a later call does so.
+    pub fn publish(&mut self, text: &PublishedText) {
+        if self.sent_text.as_ref().is_some_and(|sent| sent != text) && self.outbox.push_published(text.as_str()) {
+            self.sent_text = Some(text.clone());
+        }
+    }
+
+    /// The text that the peer has published.
+    pub fn published(&self) -> &PublishedText {
+        self.decoder.published()
     }
 
     /// Reads one turn's worth and hands out the bodies. `Err`: the connection is over, and why.

@@ -24,8 +24,9 @@ use super::listener::Listener;
 use super::peers::{LookupResult, Peer, Peers};
 use super::poller::{self, Poller, Source};
 use super::prober::{Finding, Prober};
+use super::published::PublishedText;
 use super::settings::{PeerAddress, TransportConfig, TransportCounters, TransportError};
-use crate::ids::{Files, Level, Levels, ProcessId, Time};
+use crate::ids::{Files, Level, ProcessId, Time};
 use crate::types::link::{LinkError, LinkStatus, LinkTarget};
 use crate::types::members::ShardName;
 use crate::types::wire::Frame;
@@ -50,6 +51,7 @@ pub struct Transport {
     /// Why the last link or attempt to each peer has ended, until another one succeeds.
     errors: BTreeMap<ProcessId, String>,
     events: EventQueue,
+    text: PublishedText,
 }
 
 /// What the owner has supplied. The components only read it.
@@ -94,6 +96,7 @@ impl Transport {
             cluster: None,
             errors: BTreeMap::new(),
             events: EventQueue::default(),
+            text: PublishedText::default(),
         };
         for (level, text) in lines {
             transport.events.push(TransportEvent::Notice(level, text));
@@ -168,6 +171,21 @@ impl Transport {
     pub fn join_cluster(&mut self, peers: ClusterPeers) {
         let links = self.cluster.insert(ClusterLinks::new(peers));
         self.handshakes.allow_other_shards(links.handshakes_max());
+    }
+
+    /// Sends `text` on the links that lack it, also to other shards. Call it on every tick.
+    pub fn publish(&mut self, text: PublishedText) {
+        self.links.publish(&text);
+        if let Some(cluster) = &mut self.cluster {
+            cluster.publish(&text);
+        }
+        self.text = text;
+    }
+
+    /// The texts of the connected peers that have published one.
+    pub fn published(&self) -> impl Iterator<Item = (ProcessId, &PublishedText)> {
+        let texts = self.links.iter().map(|(peer, link)| (peer, link.control().published()));
+        texts.filter(|(_, text)| !text.is_empty())
     }
 
     /// `None` unless this process is a voter in a cluster.
@@ -468,8 +486,8 @@ impl Transport {
                 Ok((handshake, Established::Inquiry(from))) => {
                     self.inquiries.answer(handshake, from, &context)
                 }
-                Ok((handshake, Established::Cluster(levels))) => {
-                    self.accept_other_shard(handshake, levels)
+                Ok((handshake, Established::Cluster(theirs))) => {
+                    self.accept_other_shard(handshake, &theirs)
                 }
                 Err(failed) => self.on_handshake_failed(&failed),
             }
@@ -477,10 +495,10 @@ impl Transport {
         has_more
     }
 
-    fn accept_other_shard(&mut self, handshake: Handshake, levels: Levels) {
+    fn accept_other_shard(&mut self, handshake: Handshake, theirs: &Greeting) {
         let (address, context) =
             (handshake.address(), self.local.context(&self.peers, &self.links));
-        let cause = match self.cluster.as_mut().map(|it| it.accept(handshake, levels, &context)) {
+        let cause = match self.cluster.as_mut().map(|it| it.accept(handshake, theirs, &context)) {
             Some(Ok(())) => return,
             Some(Err(error)) => error.to_string(),
             None => "raft.cluster is not set here".to_owned(),
@@ -514,6 +532,8 @@ impl Transport {
             let failure = Failure::Io(error);
             return self.on_handshake_failed(&FailedHandshake { address, dial, failure });
         }
+        // The text comes first, so a follower has it by the time that it knows its leader.
+        self.links.publish(&self.text);
         self.dialler.succeeded(peer);
         self.errors.remove(&peer);
         self.inquiries.cancel(peer);

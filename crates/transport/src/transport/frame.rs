@@ -7,6 +7,7 @@
 //!
 //! Two flags are used only between processes that both support bulk connections. One marks a message about the link itself.
 //! The other says that the receiver's log will retain the body, which then goes into a slab.
+//! A third marks the sender's published text, which only a peer that has offered to read it receives.
 //!
 //! Copies: small bodies that arrived together are copied once, into one shared chunk. A large body is
 //! received straight into its own buffer; only the part that arrived together with its header is copied.
@@ -17,6 +18,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
+use super::published::PublishedText;
 use crate::memory::Slabs;
 use crate::types::checksum::{xxh3, Xxh3};
 
@@ -49,6 +51,7 @@ const FLAG_CHECKSUM: u16 = 1;
 const FLAG_KEEP_ALIVE: u16 = 2;
 const FLAG_LINK_MESSAGE: u16 = 4;
 const FLAG_RETAINED: u16 = 8;
+const FLAG_PUBLISHED: u16 = 16;
 
 /// What a frame is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +64,8 @@ pub enum Purpose {
     KeepAlive,
     /// A message about the link. It is never large.
     Link,
+    /// The sender's published text.
+    Published,
 }
 
 /// What precedes a body.
@@ -132,6 +137,7 @@ impl Header {
             Purpose::Retained => FLAG_RETAINED,
             Purpose::KeepAlive => FLAG_KEEP_ALIVE,
             Purpose::Link => FLAG_LINK_MESSAGE,
+            Purpose::Published => FLAG_PUBLISHED,
         };
         if self.checksum.is_some() {
             flags |= FLAG_CHECKSUM;
@@ -163,6 +169,7 @@ impl Header {
             FLAG_KEEP_ALIVE if length == 0 => Purpose::KeepAlive,
             FLAG_RETAINED if has_link_frames => Purpose::Retained,
             FLAG_LINK_MESSAGE if has_link_frames && length <= SMALL_BODY_MAX => Purpose::Link,
+            FLAG_PUBLISHED if has_link_frames && length <= SMALL_BODY_MAX => Purpose::Published,
             _ => return Err(FrameError::Header),
         };
         if length > limit {
@@ -286,18 +293,25 @@ pub struct Decoder {
     spans: Vec<(usize, usize)>,
     has_link_frames: bool,
     link_messages: Vec<Vec<u8>>,
+    published: PublishedText,
     slabs: Option<Arc<Slabs>>,
 }
 
 impl Decoder {
     /// For bodies of at most `limit` bytes.
     pub fn new(limit: usize) -> Self {
-        Self { limit, carry: Vec::new(), large: None, spans: Vec::new(), has_link_frames: false, link_messages: Vec::new(), slabs: None }
+        let published = PublishedText::default();
+        Self { limit, published, carry: Vec::new(), large: None, spans: Vec::new(), has_link_frames: false, link_messages: Vec::new(), slabs: None }
     }
 
     /// Accepts the frames of a peer that supports bulk connections, and puts retained bodies into `slabs`.
     pub fn enable_link_frames(&mut self, slabs: Option<Arc<Slabs>>) {
         (self.has_link_frames, self.slabs) = (true, slabs);
+    }
+
+    /// The last text that the peer has published.
+    pub fn published(&self) -> &PublishedText {
+        &self.published
     }
 
     /// The bodies of the link messages that have arrived since the last call.
@@ -430,6 +444,7 @@ impl Decoder {
             match header.purpose {
                 Purpose::Message | Purpose::Retained => self.spans.push((end + HEADER_BYTES, header.length)),
                 Purpose::Link => self.link_messages.push(body.to_vec()),
+                Purpose::Published => self.published = PublishedText::decode(body),
                 Purpose::KeepAlive => {}
             }
             end = next;

@@ -16,6 +16,7 @@ use super::link::{Direction, Link, LinkConfig, SLOTS};
 use super::outbox::{Outbox, OutboxLimits};
 use super::poller::{self, Poller, Source};
 use super::progress::Progress;
+use super::published::PublishedText;
 use super::settings::{TransportCounters, TransportLimits};
 use super::shutdown::close_links;
 use crate::ids::{Level, Levels, ProcessId, Time};
@@ -210,6 +211,12 @@ impl Links {
         };
         self.counters.frames_dropped += 1;
         Err(error)
+    }
+
+    pub fn publish(&mut self, text: &PublishedText) {
+        for entry in &mut self.entries {
+            entry.link.publish(text);
+        }
     }
 
     /// Reads one turn's worth from each link. The flag is true if there is more to read.

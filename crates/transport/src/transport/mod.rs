@@ -17,6 +17,7 @@
 //! | `prober.rs` | whether a peer that has closed its link is dead |
 //! | `inquiry/` | short exchanges between processes without a link |
 //! | `cluster/` | the links to the other shards of a cluster |
+//! | `published.rs` | the text that a process publishes on its links |
 //! | `encryption/` | TLS and its threads |
 //! | `events.rs` | the events and log messages that wait for the owner |
 //!
@@ -52,6 +53,7 @@ mod peers;
 mod poller;
 mod prober;
 mod progress;
+mod published;
 mod resolve;
 mod settings;
 mod shutdown;
@@ -66,6 +68,7 @@ pub use inquiry::InquiryEvent;
 pub use link::compressor::{EntryJob, Workers as CompressionWorkers};
 pub use links::Offload;
 pub use listening::{listen, own_addresses};
+pub use published::PublishedText;
 pub use settings::{
     FormerFiles, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits,
 };

@@ -206,9 +206,18 @@ impl Outbox {
 
     /// Queues a message about the link; false when the urgent lane is at its bound.
     pub fn push_link_message(&mut self, body: Vec<u8>) -> bool {
+        self.push_small(Purpose::Link, body)
+    }
+
+    /// The same for the published text.
+    pub fn push_published(&mut self, text: &str) -> bool {
+        self.push_small(Purpose::Published, text.into())
+    }
+
+    fn push_small(&mut self, purpose: Purpose, body: Vec<u8>) -> bool {
         let has_space = self.urgent.frames < self.limits.urgent_frames_max;
         if has_space {
-            let header = Header { purpose: Purpose::Link, ..Header::of_body(body.len(), Some(xxh3(&body))) };
+            let header = Header { purpose, ..Header::of_body(body.len(), Some(xxh3(&body))) };
             self.urgent.push(header, &[], &[Bytes::from(body).into()]);
         }
         has_space

@@ -14,8 +14,11 @@ const TIMEOUT_MS: u64 = 2_000;
 pub type Outcome = Result<Established, Failure>;
 
 pub fn identity(life: &Process) -> Identity {
-    let claims =
-        Claims { is_named: life.name.is_some(), has_lineage: Some(life.replica.has_lineage()) };
+    let claims = Claims {
+        is_named: life.name.is_some(),
+        has_lineage: Some(life.replica.has_lineage()),
+        reads_texts: true,
+    };
     Identity {
         me: life.me,
         run: life.run,

@@ -44,7 +44,7 @@ use std::sync::Arc;
 use rand::rngs::SmallRng;
 use rand::SeedableRng as _;
 
-use crate::ids::{Level, ProcessId, Time};
+use crate::ids::{Level, ProcessId, Term, Time};
 use crate::types::cluster::ClusterStatus;
 use crate::types::rate_limiter::Reminders;
 
@@ -270,6 +270,11 @@ impl Replica {
     /// The role in [`Replica::status`]. This does not allocate.
     pub fn role(&self) -> Role {
         status::role(&self.phase, self.exclusion(), self.host.is_suspended(), self.has_database())
+    }
+
+    /// The Raft term, or 0 before this process has joined a shard.
+    pub fn term(&self) -> Term {
+        self.node().map_or(Term(0), Node::term)
     }
 
     /// The shard's level, as far as this replica knows it.

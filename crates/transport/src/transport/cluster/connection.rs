@@ -1,10 +1,12 @@
-//! One connection to a process of another shard. A frame is a length, a CRC32C and a message.
+//! One connection to a process of another shard. A frame is a length, a CRC32C and a message or
+//! the sender's published text.
 
 use std::io::{self, ErrorKind, IoSlice};
 
 use bytes::{Buf as _, Bytes};
 
 use crate::transport::encryption::Channel;
+use crate::transport::published::PublishedText;
 use crate::types::checksum::crc32c;
 use crate::types::cluster::ClusterMessage;
 
@@ -16,10 +18,17 @@ const UNSENT_BYTES_MAX: usize = 1 << 20;
 const READ_BYTES: usize = 4 << 10;
 /// The reads in one turn, so that a flood does not hold up the event loop.
 const READS_MAX: usize = 32;
+/// Precedes a published text. The kinds of messages begin at 1.
+const PUBLISHED: u8 = 0;
 
 /// The frame of `message`.
 pub fn frame(message: &ClusterMessage) -> Vec<u8> {
     let body = message.encode();
+    [&header(&body), &body[..]].concat()
+}
+
+pub fn text_frame(text: &PublishedText) -> Vec<u8> {
+    let body = [&[PUBLISHED], text.as_str().as_bytes()].concat();
     [&header(&body), &body[..]].concat()
 }
 
@@ -51,6 +60,7 @@ fn opens_channel(messages: &[ClusterMessage]) -> bool {
 pub struct Frames {
     received: Vec<u8>,
     unsent: Vec<u8>,
+    published: PublishedText,
 }
 
 impl Frames {
@@ -94,6 +104,11 @@ impl Frames {
         Ok(true)
     }
 
+    /// The last text that the other side has published.
+    pub fn published(&self) -> &PublishedText {
+        &self.published
+    }
+
     /// The bytes that have not been parsed, or `None` if some have not been sent.
     pub fn into_received(self) -> Option<Vec<u8>> {
         self.unsent.is_empty().then_some(self.received)
@@ -103,7 +118,10 @@ impl Frames {
         let mut rest = &self.received[..];
         while !opens_channel(messages) {
             let Some((body, after)) = split_frame(rest, BODY_BYTES_MAX)? else { break };
-            messages.push(ClusterMessage::decode(Bytes::copy_from_slice(body))?);
+            match body {
+                [PUBLISHED, text @ ..] => self.published = PublishedText::decode(text),
+                _ => messages.push(ClusterMessage::decode(Bytes::copy_from_slice(body))?),
+            }
             rest = after;
         }
         self.received.drain(..self.received.len() - rest.len());

@@ -3,15 +3,17 @@
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
-use super::connection::{frame, Frames};
+use super::connection::{frame, text_frame, Frames};
 use super::targets::Key;
 use crate::ids::{Level, Levels, Time};
 use crate::tls::Session;
 use crate::transport::encryption::Channel;
 use crate::transport::handshake::{
-    explain_failure, Context, Dial, Established, Failure, Handshake, Purpose, Stage, OTHER_SHARD,
+    explain_failure, Context, Dial, Established, Failure, Greeting, Handshake, Purpose, Stage,
+    OTHER_SHARD,
 };
 use crate::transport::poller::Source;
+use crate::transport::published::PublishedText;
 use crate::transport::socket;
 use crate::types::cluster::{
     ClusterMessage, Contact, Hello, ShardMember, ShardReport, HEARTBEAT_MS,
@@ -56,6 +58,8 @@ pub struct Link {
     /// When the last heartbeat or report arrived, until its silence has been acted on.
     heard_at: Option<Time>,
     reported_at: Option<Time>,
+    /// The published text that the other side has been sent. `None` if it gets none on this link.
+    sent_text: Option<PublishedText>,
     /// `None` if it was accepted.
     pub target: Option<Key>,
     pub hello: Option<Hello>,
@@ -77,6 +81,7 @@ impl Link {
             since,
             heard_at: None,
             reported_at: None,
+            sent_text: None,
             target,
             hello: None,
             standing: Standing::Unproven(since),
@@ -90,15 +95,16 @@ impl Link {
     /// Takes a connection whose handshake is complete.
     pub fn accept(
         mut connection: Handshake,
-        levels: Levels,
+        theirs: &Greeting,
         source: Source,
         context: &Context,
     ) -> io::Result<Self> {
         let stream = connection.channel_mut().socket_mut();
         socket::keep_alive(stream)?;
         context.poller.reassign(stream, source)?;
-        let has_observations = share_observations(levels, context);
-        Ok(Self { has_observations, ..Self::new(connection, None, context.now) })
+        let has_observations = share_observations(theirs.levels, context);
+        let sent_text = theirs.claims.reads_texts.then(PublishedText::default);
+        Ok(Self { has_observations, sent_text, ..Self::new(connection, None, context.now) })
     }
 
     pub fn dial(
@@ -153,8 +159,8 @@ impl Link {
             match self.connection.advance(context) {
                 None => return Ok(false),
                 Some(Err(failure)) => return Err(handshake_end(&failure, context)),
-                Some(Ok(Established::Cluster(levels))) => {
-                    self.has_observations = share_observations(levels, context);
+                Some(Ok(Established::Cluster(theirs))) => {
+                    self.has_observations = share_observations(theirs.levels, context);
                 }
                 Some(Ok(_)) => {}
             }
@@ -181,6 +187,24 @@ impl Link {
     pub fn send_hello(&mut self, own: &Hello) -> io::Result<()> {
         let identity = own.identity.clone().filter(|_| self.has_observations);
         self.send(&frame(&ClusterMessage::Hello(Hello { identity, ..own.clone() })))
+    }
+
+    /// Sends `text` to a process that has dialled this one and is served, unless it has it.
+    pub fn publish(&mut self, text: &PublishedText) -> io::Result<()> {
+        if self.is_served() && self.sent_text.as_ref().is_some_and(|sent| sent != text) {
+            self.send(&text_frame(text))?;
+            self.sent_text = Some(text.clone());
+        }
+        Ok(())
+    }
+
+    /// The shard, name and text of a dialled process that is believed, and has published one.
+    pub fn published(&self) -> Option<(u16, &str, &PublishedText)> {
+        let ((shard, member), text) = (self.target.as_ref()?, self.frames.as_ref()?.published());
+        let is_known = self.standing == Standing::Believed && !text.is_empty();
+        // A process that has been removed keeps its links for as long as it runs.
+        let votes = |hello: &Hello| hello.voters.iter().any(|it| it.name == member.name);
+        (is_known && votes(self.hello.as_ref()?)).then_some((*shard, &member.name, text))
     }
 
     /// Sends what is queued, and appends what has arrived. Returns whether there may be more.

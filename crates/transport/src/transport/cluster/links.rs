@@ -9,10 +9,11 @@ use super::connection::frame;
 use super::link::{report_frame, End, Link, Standing};
 use super::peers::ClusterPeers;
 use super::targets::{Attempt, Key, Targets};
-use crate::ids::{Levels, Time};
+use crate::ids::Time;
 use crate::transport::events::{EventQueue, NoticeLevel, Topic, TransportEvent};
-use crate::transport::handshake::{Context, Handshake};
+use crate::transport::handshake::{Context, Greeting, Handshake};
 use crate::transport::poller::Source;
+use crate::transport::published::PublishedText;
 use crate::types::cluster::{
     ClusterMessage, Directory, Heartbeat, Hello, Opening, ShardIdentity, ShardMember, ShardReport,
     HEARTBEAT_MS,
@@ -137,6 +138,19 @@ impl ClusterLinks {
         self.send_to(is_addressed, &frame(&ClusterMessage::Heartbeat(heartbeat)));
     }
 
+    pub fn publish(&mut self, text: &PublishedText) {
+        for (slot, link) in self.slots.iter_mut().enumerate() {
+            if let Some(Err(error)) = link.as_mut().map(|it| it.publish(text)) {
+                self.ended.push((slot, error.into()));
+            }
+        }
+    }
+
+    /// The shard, name and text of each connected voter that has published one.
+    pub fn published(&self) -> impl Iterator<Item = (u16, &str, &PublishedText)> {
+        self.slots.iter().flatten().filter_map(Link::published)
+    }
+
     pub fn announce_backup(&mut self) {
         let is_addressed = |it: &Link| it.target.is_none() && it.has_observations && it.is_served();
         self.send_to(is_addressed, &frame(&ClusterMessage::BackedUp));
@@ -202,14 +216,14 @@ impl ClusterLinks {
     pub fn accept(
         &mut self,
         connection: Handshake,
-        levels: Levels,
+        theirs: &Greeting,
         context: &Context,
     ) -> io::Result<()> {
         let accepted = self.links().filter(|(_, it)| it.target.is_none());
         if accepted.count() >= ACCEPTED_MAX * usize::from(self.own.place.shards) {
             return Err(io::Error::other("too many processes of other shards are connected"));
         }
-        self.insert(|source| Link::accept(connection, levels, source, context))
+        self.insert(|source| Link::accept(connection, theirs, source, context))
     }
 
     fn dial(&mut self, attempt: &Attempt, context: &Context) -> Result<(), End> {

@@ -1,6 +1,6 @@
 //! The wire format of the handshake. Its layout is the same in all releases.
 //!
-//! Byte 11 has the [`Role`] in two bits and the [`Claims`] in three. The other bits are reserved for
+//! Byte 11 has the [`Role`] in two bits and the [`Claims`] in four. The other bits are reserved for
 //! features of a link: all releases send 0 and ignore them.
 
 use crate::ids::{Level, Levels, ProcessId, RunId};
@@ -92,16 +92,21 @@ pub struct Claims {
     pub is_named: bool,
     /// Whether it takes part in a lineage that has begun.
     pub has_lineage: Option<bool>,
+    /// It accepts the published text of the other side.
+    pub reads_texts: bool,
 }
 
 impl Claims {
     const NAMED: u8 = 4;
     const KNOWS_LINEAGE: u8 = 8;
     const HAS_LINEAGE: u8 = 16;
+    const READS_TEXTS: u8 = 32;
 
     fn bits(self) -> u8 {
         let lineage = |has| Self::KNOWS_LINEAGE | if has { Self::HAS_LINEAGE } else { 0 };
-        self.has_lineage.map_or(0, lineage) | if self.is_named { Self::NAMED } else { 0 }
+        self.has_lineage.map_or(0, lineage)
+            | if self.is_named { Self::NAMED } else { 0 }
+            | if self.reads_texts { Self::READS_TEXTS } else { 0 }
     }
 
     fn from_bits(bits: u8) -> Self {
@@ -109,6 +114,7 @@ impl Claims {
         Self {
             is_named: has(Self::NAMED),
             has_lineage: has(Self::KNOWS_LINEAGE).then(|| has(Self::HAS_LINEAGE)),
+            reads_texts: has(Self::READS_TEXTS),
         }
     }
 }

@@ -21,7 +21,7 @@ use super::greeting::{
 use super::name_tag::NameTag;
 use super::policy::{Dial, Environment, Purpose, TlsMode, BULK_TIMEOUT_MS};
 use super::rules::{compare_files, judge, may_mix};
-use crate::ids::{Levels, ProcessId, Time};
+use crate::ids::{ProcessId, Time};
 use crate::tls;
 
 /// The limits of [`Stage::Draining`].
@@ -89,7 +89,7 @@ pub enum Established {
     /// [`ANYONE`] if the other side has the same name but other files, which number it differently.
     Inquiry(ProcessId),
     /// With a process of another shard. Its certificate may be good for nothing else.
-    Cluster(Levels),
+    Cluster(Greeting),
 }
 
 /// The handshake of one connection.
@@ -324,10 +324,7 @@ impl Machine {
         if hello.refusal.is_some() {
             self.refuse(Refusal::NotAGreeting.into(), None, env)
         } else if hello.sender == OTHER_SHARD {
-            Action::Establish(
-                Some(Greeting::between_shards(identity)),
-                Established::Cluster(hello.levels),
-            )
+            Action::Establish(Some(Greeting::between_shards(identity)), Established::Cluster(hello))
         } else if matches!(hello.role, Role::BulkFromDialler | Role::BulkToDialler) {
             self.establish_bulk(hello, env)
         } else if let Some(refusal) = self.check_names(hello, env) {
@@ -370,7 +367,7 @@ impl Machine {
                 None => self.refuse(Refusal::Fingerprint.into(), Some(answer), env),
             },
             (Purpose::Cluster, None) if answer.sender == OTHER_SHARD => {
-                Action::Establish(None, Established::Cluster(answer.levels))
+                Action::Establish(None, Established::Cluster(answer))
             }
             (Purpose::Cluster, None) => self.refuse(Refusal::Fingerprint.into(), Some(answer), env),
         }

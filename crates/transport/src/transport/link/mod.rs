@@ -44,7 +44,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::connection::{Connection, Progress};
-use super::{Encryption, TransportCounters, TransportLimits};
+use super::{Encryption, PublishedText, TransportCounters, TransportLimits};
 use crate::ids::Time;
 use crate::memory::Slabs;
 use crate::sys::tcp;
@@ -166,6 +166,13 @@ impl Link {
             _ => return self.control.outbox.push(frame),
         };
         striping.push((stream, frame), &mut self.control, compressor, now)
+    }
+
+    /// A link without bulk connections accepts only messages, and so no text.
+    pub fn publish(&mut self, text: &PublishedText) {
+        if self.striping.is_some() {
+            self.control.publish(text);
+        }
     }
 
     /// Reads one turn's worth and hands out the bodies. An error ends the link.

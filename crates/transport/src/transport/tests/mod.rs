@@ -14,6 +14,7 @@ mod inquiries;
 mod levels;
 mod lost;
 mod moving;
+mod published;
 mod sending;
 mod striping;
 
