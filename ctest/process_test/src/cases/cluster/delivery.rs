@@ -11,6 +11,7 @@ use crate::node::{Cluster, Node, Shape};
 
 cases! {
     mako_model,
+    mako_model_with_late_end_signals,
     big_logs_beside_small_ones,
     huge_log,
     longest_log,
@@ -34,9 +35,18 @@ fn converge_and_check(cluster: &Cluster) {
     cluster.shut_down_and_check(ALL);
 }
 
-/// The leader sends transactions, markers, no-ops and end signals as Mako does. Followers replay or
-/// queue the logs, and shut down before the leader, at their first end signal.
 fn mako_model() {
+    run_mako_model(3);
+}
+
+fn mako_model_with_late_end_signals() {
+    run_mako_model(1);
+}
+
+/// The leader sends transactions, markers, no-ops and end signals as Mako does. Followers replay or
+/// queue the logs, and shut down before the leader, at their first end signal. By then, the end
+/// signals of `ended` partitions have committed. The others are lost, because no majority is left.
+fn run_mako_model(ended: usize) {
     const LOGS: u64 = 3 * (400 + 1 + 1);
     let cluster = Cluster::start(Shape { callbacks: "model", ..Shape::default() });
     for epoch in 0..3 {
@@ -53,13 +63,17 @@ fn mako_model() {
     }
     cluster.await_calls(ALL, LOGS);
     let ends = [1, 2].map(|i| (i, cluster[i].begin("await_first_end 20000")));
-    for partition in 0..3 {
+    for partition in 0..ended {
         cluster[0].run(&format!("submit_raw {partition}"));
+        cluster[0].await_calls(partition, LOGS + 1, 20 * SECOND);
     }
     for (i, pending) in ends {
         assert_eq!(cluster[i].finish(pending, 25 * SECOND), "ok", "no end signal arrived");
     }
     cluster.shut_down(&[1, 2]);
+    for partition in ended..3 {
+        cluster[0].run(&format!("submit_raw {partition}"));
+    }
     cluster.shut_down(&[0]);
 
     let histories = cluster.histories(ALL);
@@ -67,7 +81,7 @@ fn mako_model() {
         check_history(history).unwrap();
         check_agreement(&histories[0], history).unwrap();
     }
-    assert_eq!(histories[0].total() as u64, 3 * (LOGS + 1));
+    assert_eq!(histories[0].total() as u64, 3 * LOGS + ended as u64);
     for i in [1, 2] {
         let summary = cluster[i].ask("model");
         let count = |name| {
