@@ -137,6 +137,11 @@ add_test(NAME surface.thread_sanitizer_accepts_a_correct_host COMMAND ${sanitize
 add_test(NAME surface.thread_sanitizer_still_reports_a_race COMMAND ${sanitized} race)
 set_tests_properties(surface.thread_sanitizer_still_reports_a_race PROPERTIES PASS_REGULAR_EXPRESSION "data race")
 
+mako_raft_surface_program(shard_class surface/shard_class.cc MakoRaft::mako_raft Threads::Threads)
+target_compile_features(shard_class PRIVATE cxx_std_17)
+target_compile_options(shard_class PRIVATE -Wpedantic -Wconversion)
+add_test(NAME surface.shard_class COMMAND shard_class)
+
 mako_raft_surface_program(log_lines surface/log_lines.c MakoRaft::mako_raft)
 add_test(NAME surface.info_and_above_go_to_standard_error COMMAND log_lines)
 set_tests_properties(surface.info_and_above_go_to_standard_error PROPERTIES

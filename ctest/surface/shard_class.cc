@@ -1,0 +1,129 @@
+// mako_raft/shard.h with a shard of one replica. The example server tests it with several.
+#include <mako_raft/shard.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <future>
+
+#include "check.h"
+
+namespace {
+
+using mako_raft::Shard;
+using mako_raft::ShardHost;
+using mako_raft::ShardResult;
+
+Shard::Pairs members() {
+  const int id = getpid();
+  return {{"a", "127." + std::to_string(16 + id / 256 % 200) + '.' + std::to_string(id % 256) +
+                    ".41:7001"}};
+}
+
+mako_raft::ShardState await_leadership(const Shard& shard) {
+  for (;;) {
+    mako_raft::ShardState state = shard.state();
+    if (state.is_leader && state.members.at("a")) return state;
+    CHECK(shard.watch_state(state.version).wait().is_ok());
+  }
+}
+
+ShardResult notified(mako_raft::Pending pending) {
+  const auto promise = std::make_shared<std::promise<ShardResult>>();
+  std::future<ShardResult> future = promise->get_future();
+  std::move(pending).then([promise](ShardResult result) { promise->set_value(std::move(result)); });
+  return future.get();
+}
+
+bool throws(mako_raft_status status, const char* text, const std::function<void()>& call) {
+  try {
+    call();
+    return false;
+  } catch (const mako_raft::ShardError& error) {
+    return error.status() == status && std::strstr(error.what(), text) != nullptr;
+  }
+}
+
+// Keeps the last log, and answers with the one before.
+ShardHost register_host(const std::shared_ptr<std::string>& value) {
+  ShardHost host;
+  host.apply = [value](const mako_raft_committed_log& log) {
+    const std::string bytes(log.bytes, log.length);
+    if (bytes == "fail") throw std::runtime_error("the host's disk is full");
+    return std::exchange(*value, bytes);
+  };
+  return host;
+}
+
+void results_are_awaited_or_notified() {
+  const auto value = std::make_shared<std::string>();
+  std::optional<mako_raft::Pending> survivor;
+  {
+    const Shard shard("a", 1, members(), {}, register_host(value));
+    shard.publish("port 1");
+    const mako_raft::ShardState state = await_leadership(shard);
+    CHECK(state.term > 0 && state.leader == "a" && state.members.at("a") == "port 1");
+    CHECK(shard.submit(0, std::string("a\0b", 3)).wait().slot == 1);
+    CHECK(notified(shard.try_submit(0, {})).response == std::string("a\0b", 3));
+    CHECK(notified(shard.read_barrier(std::chrono::minutes(1))).is_ok());
+    CHECK(notified(shard.watch_queue(0, 100)).is_ok());
+    CHECK(shard.try_submit(7, "x").refusal() == MAKO_RAFT_INVALID);
+    CHECK(notified(shard.submit(7, "x")).error.find("partition 7") != std::string::npos);
+    survivor = shard.submit(0, "last");
+    CHECK(survivor->wait().is_ok());
+  }
+  CHECK(survivor->wait().slot == 3);
+  CHECK(value.use_count() == 1);
+}
+
+void a_failed_start_releases_the_host() {
+  const auto value = std::make_shared<std::string>();
+  CHECK(throws(MAKO_RAFT_INVALID, "absent.yml",
+               [&] { const Shard shard("a", {"absent.yml"}, register_host(value)); }));
+  CHECK(value.use_count() == 1);
+  CHECK(throws(MAKO_RAFT_INVALID, "apply is null",
+               [] { const Shard shard("a", 1, members(), {}, ShardHost()); }));
+}
+
+void only_an_exception_from_apply_stops_the_replica() {
+  std::promise<std::string> failure;
+  std::promise<void> elected;
+  std::atomic<int> saves{0};
+  ShardHost host = register_host(std::make_shared<std::string>());
+  host.replica_failed = [&](const char* reason) { failure.set_value(reason); };
+  host.leadership_changed = [&](bool is_leader) {
+    if (is_leader) elected.set_value();
+  };
+  host.save = [&](uint32_t, mako_raft::ShardOutput&) { throw ++saves; };
+  host.load = [](uint32_t, mako_raft::ShardInput&) {};
+  const Shard shard("a", 1, members(), {}, host);
+  elected.get_future().get();
+  CHECK(shard.submit(0, "x").wait().is_ok());
+  while (saves == 0) CHECK(mako_raft_shard_snapshot(shard.handle(), 200, nullptr) != MAKO_RAFT_OK);
+  CHECK(shard.submit(0, "y").wait().response == "x");
+  CHECK(!shard.submit(0, "fail").wait().is_ok());
+  CHECK(failure.get_future().get().find("disk is full") != std::string::npos);
+  CHECK(throws(MAKO_RAFT_INTERNAL, "disk is full", [&] { shard.state(); }));
+  CHECK(throws(MAKO_RAFT_INTERNAL, "disk is full", [&] { shard.shutdown(); }));
+}
+
+void the_c_structure_describes_any_host() {
+  mako_raft_extended_host host{};
+  host.base.executes_before_submit = true;
+  host.base.apply = [](void*, const mako_raft_committed_log* log, mako_raft_output* response) {
+    mako_raft_output_write(response, log->bytes, log->length);
+  };
+  const Shard shard("a", 1, members(), {}, host);
+  shard.publish("here");
+  await_leadership(shard);
+  CHECK(shard.submit(0, "echo").wait().response == "echo");
+}
+
+}  // namespace
+
+// NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.
+int main() {
+  results_are_awaited_or_notified();
+  a_failed_start_releases_the_host();
+  only_an_exception_from_apply_stops_the_replica();
+  the_c_structure_describes_any_host();
+}

@@ -1,0 +1,138 @@
+// One replica of a shard, as a C++17 class over the mako_raft_shard_* functions. mako_raft.h has
+// the rules for each call and callback, and docs/shard-api.md an introduction.
+#ifndef MAKO_RAFT_SHARD_H
+#define MAKO_RAFT_SHARD_H
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "../mako_raft.h"
+#include "shard/error.h"
+#include "shard/host.h"
+#include "shard/pending.h"
+
+namespace mako_raft {
+
+// A copy of mako_raft_state.
+struct ShardState {
+  uint64_t version = 0;
+  uint64_t term = 0;
+  bool is_leader = false;
+  bool has_quorum = false;
+  std::optional<std::string> leader;
+  std::string role;
+  std::string database;
+  // Each member's name, with its published text if that is known.
+  std::map<std::string, std::optional<std::string>> members;
+};
+
+// Any thread may call the methods. Those that return a Pending report errors through it, and the
+// others throw ShardError. The destructor shuts the replica down.
+class Shard {
+ public:
+  using Pairs = std::vector<std::pair<std::string, std::string>>;
+
+  // Starts the replica `process` of the shard that the files describe, and does not wait for peers.
+  // Callbacks may run, and may use this object, before the constructor returns.
+  Shard(const std::string& process, const std::vector<std::string>& files, AnyHost host) {
+    std::vector<const char*> paths;
+    paths.reserve(files.size());
+    for (const std::string& file : files) paths.push_back(file.c_str());
+    detail::throw_unless_ok(mako_raft_shard_launch(process.c_str(), paths.data(), paths.size(),
+                                                   host.release(), &handle_));
+  }
+
+  // The same without files. `members` are names with their HOST:PORT.
+  Shard(const std::string& process, uint32_t partitions, const Pairs& members,
+        const Pairs& settings, AnyHost host) {
+    const std::vector<mako_raft_pair> member_pairs = borrow(members);
+    const std::vector<mako_raft_pair> setting_pairs = borrow(settings);
+    detail::throw_unless_ok(mako_raft_shard_launch_with(
+        process.c_str(), partitions, member_pairs.data(), member_pairs.size(), setting_pairs.data(),
+        setting_pairs.size(), host.release(), &handle_));
+  }
+
+  Shard(const Shard&) = delete;
+  Shard& operator=(const Shard&) = delete;
+  ~Shard() { mako_raft_shard_free(handle_); }
+
+  // Waits for at most raft.submit_wait_ms if the queue is full.
+  Pending submit(uint32_t partition, std::string_view log) const {
+    return begin(mako_raft_shard_submit, partition, log.data(), log.size());
+  }
+
+  // Is refused with MAKO_RAFT_QUEUE_FULL instead of waiting.
+  Pending try_submit(uint32_t partition, std::string_view log) const {
+    return begin(mako_raft_shard_try_submit, partition, log.data(), log.size());
+  }
+
+  // Completes when a log of this length, which has met a full queue, should be submitted again.
+  Pending watch_queue(uint32_t partition, size_t length) const {
+    return begin(mako_raft_shard_watch_queue, partition, length);
+  }
+
+  // After it has succeeded, a read of the local database is linearizable.
+  Pending read_barrier(std::chrono::milliseconds timeout) const {
+    return begin(mako_raft_shard_begin_read_barrier, timeout.count());
+  }
+
+  // Completes once the version of the state is not `seen`, or the replica has ended.
+  Pending watch_state(uint64_t seen) const { return begin(mako_raft_shard_watch_state, seen); }
+
+  // Never blocks. Throws once the replica has ended.
+  ShardState state() const {
+    mako_raft_state* raw = nullptr;
+    detail::throw_unless_ok(mako_raft_shard_state(handle_, 0, 0, &raw));
+    const std::unique_ptr<mako_raft_state, void (*)(mako_raft_state*)> owner(raw,
+                                                                             mako_raft_state_free);
+    ShardState copy{raw->version,      raw->term, raw->is_leader, raw->has_quorum,
+                    text(raw->leader), raw->role, raw->database,  {}};
+    for (size_t i = 0; i < raw->member_count; ++i) {
+      copy.members[raw->members[i]] = text(raw->published[i]);
+    }
+    return copy;
+  }
+
+  // Tells the other members a short text, such as the address for this replica's clients.
+  void publish(const std::string& value) const {
+    detail::throw_unless_ok(mako_raft_shard_publish(handle_, value.c_str()));
+  }
+
+  // Unlike the destructor, it reports if the replica had stopped itself.
+  void shutdown() const { detail::throw_unless_ok(mako_raft_shard_shutdown(handle_)); }
+
+  // For the other C functions, such as mako_raft_shard_backup.
+  const mako_raft_shard* handle() const noexcept { return handle_; }
+
+ private:
+  static std::optional<std::string> text(const char* value) {
+    return value ? std::optional<std::string>(value) : std::nullopt;
+  }
+
+  static std::vector<mako_raft_pair> borrow(const Pairs& pairs) {
+    std::vector<mako_raft_pair> borrowed;
+    for (const auto& [name, value] : pairs) borrowed.push_back({name.c_str(), value.c_str()});
+    return borrowed;
+  }
+
+  template <class Function, class... Arguments>
+  Pending begin(Function function, Arguments... arguments) const {
+    mako_raft_receipt* receipt = nullptr;
+    const mako_raft_status status = function(handle_, arguments..., &receipt);
+    return Pending(status, receipt);
+  }
+
+  mako_raft_shard* handle_ = nullptr;
+};
+
+}  // namespace mako_raft
+
+#endif  // MAKO_RAFT_SHARD_H
