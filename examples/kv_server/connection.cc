@@ -1,0 +1,194 @@
+#include "connection.h"
+
+#include <sys/socket.h>
+
+#include <cerrno>
+
+#include "discovery.h"
+
+namespace kv {
+namespace {
+
+constexpr size_t kInputBytes = 64 << 10;
+constexpr size_t kBatchTransactions = 256;
+constexpr size_t kBatchBytes = 256 << 10;
+// Nothing more is executed while this much waits for the client.
+constexpr size_t kUnsentBytes = 8 << 20;
+constexpr std::chrono::seconds kSendTimeout{10};
+// Clients soon give up after CLUSTERDOWN, so requests wait through an election.
+constexpr std::chrono::seconds kLeaderTimeout{5};
+constexpr std::chrono::seconds kLingerTimeout{1};
+
+std::string no_leader(const Transaction&) {
+  return resp::error("CLUSTERDOWN no leader is known; see mako-raft status");
+}
+
+// A plain error, because clients repeat a request after MOVED or CLUSTERDOWN.
+std::string unknown_outcome(const Transaction&) {
+  return resp::error("ERR outcome unknown: leadership was lost, and this may still take effect");
+}
+
+}  // namespace
+
+Connection::Connection(const Service& service, int socket, std::function<void()> closed)
+    : service_(service),
+      socket_(socket),
+      closed_(std::move(closed)),
+      readable_(service.loop.base(), socket, EV_READ | EV_PERSIST, [this](short) { receive(); }),
+      writable_(service.loop.base(), socket, EV_WRITE,
+                [this](short flags) { flags& EV_WRITE ? advance() : close(); }),
+      timer_(service.loop.base(), -1, 0, [this](short) { time_out(); }),
+      session_(service.password) {
+  readable_.start();
+}
+
+void Connection::receive() {
+  char buffer[kInputBytes];
+  const ssize_t count = recv(socket_.get(), buffer, sizeof buffer, 0);
+  if (count < 0 && (errno == EAGAIN || errno == EINTR)) return;
+  if (count < 0 || (count == 0 && phase_ == Phase::kLingering)) return close();
+  has_input_ended_ = count == 0;
+  if (phase_ == Phase::kOpen) input_.append(buffer, count);
+  advance();
+}
+
+void Connection::advance() {
+  if (phase_ >= Phase::kLingering) return;
+  while (!is_executing_ && unsent_bytes() < kUnsentBytes) {
+    take_requests();
+    if (!dispatch()) break;
+  }
+  // A busy leader may take any time, so the timer runs only while this replica does not lead.
+  const bool is_stalled =
+      is_executing_ ? !service_.topology.is_leader : has_work() && service_.topology.leader.empty();
+  is_stalled ? timer_.start(kLeaderTimeout) : timer_.stop();
+  input_.size() < kInputBytes && !has_input_ended_ ? readable_.start() : readable_.stop();
+  send();
+}
+
+void Connection::take_requests() {
+  std::string_view rest = input_;
+  try {
+    while (phase_ == Phase::kOpen && !wants_slots_ && batch_.size() < kBatchTransactions &&
+           batch_bytes_ < kBatchBytes && unsent_bytes() < kUnsentBytes) {
+      std::optional<Request> request = parser_.parse(rest, session_.max_request_bytes());
+      if (!request) {
+        if (has_input_ended_) phase_ = Phase::kFinishing;
+        break;
+      }
+      take(session_.handle(std::move(*request), service_.topology));
+    }
+  } catch (const ProtocolError& error) {
+    reply(resp::error(std::string("ERR Protocol error: ") + error.what()));
+    phase_ = Phase::kFinishing;
+  }
+  input_.erase(0, phase_ == Phase::kOpen ? input_.size() - rest.size() : input_.size());
+}
+
+void Connection::take(Session::Action action) {
+  if (auto* const transaction = std::get_if<Transaction>(&action)) {
+    batch_bytes_ += size_of(*transaction);
+    batch_.push_back(std::move(*transaction));
+    later_replies_.emplace_back();
+  } else if (const auto* const bytes = std::get_if<std::string>(&action)) {
+    reply(*bytes);
+  } else if (std::holds_alternative<Session::ListSlots>(action)) {
+    wants_slots_ = true;
+  } else {
+    reply(resp::kOk);
+    phase_ = Phase::kFinishing;
+  }
+}
+
+// Returns false if there is nothing to do, or no leader to do it.
+bool Connection::dispatch() {
+  const Topology& topology = service_.topology;
+  if (!has_work() || topology.leader.empty()) return false;
+  if (batch_.empty()) {
+    wants_slots_ = false;
+    reply(slots_reply(topology));
+  } else if (topology.is_leader && !is_fenced_) {
+    is_executing_ = true;
+    service_.store.execute(batch_, [weak = weak_from_this()](const Outcome& outcome) {
+      if (const auto self = weak.lock()) self->complete(outcome);
+    });
+  } else {
+    refuse_batch([&](const Transaction& refused) { return moved_reply(topology, refused); });
+    // The client is sent to this same replica, and needs a new connection for that.
+    if (topology.is_leader && input_.empty()) phase_ = Phase::kFinishing;
+  }
+  return true;
+}
+
+void Connection::complete(const Outcome& outcome) {
+  // The timer may have answered the batch already.
+  if (!std::exchange(is_executing_, false)) return;
+  answer(outcome.replies);
+  if (outcome.is_rest_unknown && has_writes(batch_)) refuse_batch(unknown_outcome);
+  advance();
+}
+
+void Connection::time_out() {
+  if (phase_ == Phase::kLingering) return close();
+  const bool may_have_written = std::exchange(is_executing_, false) && has_writes(batch_);
+  if (!batch_.empty()) refuse_batch(may_have_written ? unknown_outcome : no_leader);
+  if (std::exchange(wants_slots_, false)) reply(no_leader({}));
+  advance();
+}
+
+// Removes as many transactions from the batch as there are replies.
+void Connection::answer(const std::vector<std::string>& replies) {
+  std::string bytes;
+  for (size_t i = 0; i < replies.size(); ++i) {
+    bytes.append(replies[i]).append(later_replies_[i]);
+    batch_bytes_ -= size_of(batch_[i]) + later_replies_[i].size();
+  }
+  evbuffer_add(output_.get(), bytes.data(), bytes.size());
+  const auto count = static_cast<ptrdiff_t>(replies.size());
+  batch_.erase(batch_.begin(), batch_.begin() + count);
+  later_replies_.erase(later_replies_.begin(), later_replies_.begin() + count);
+}
+
+void Connection::refuse_batch(const std::function<std::string(const Transaction&)>& error) {
+  is_fenced_ = true;
+  std::vector<std::string> replies;
+  replies.reserve(batch_.size());
+  for (const Transaction& transaction : batch_) replies.push_back(error(transaction));
+  answer(replies);
+}
+
+// Queues a finished reply after those of all earlier requests.
+void Connection::reply(const std::string& bytes) {
+  if (batch_.empty()) {
+    evbuffer_add(output_.get(), bytes.data(), bytes.size());
+  } else {
+    later_replies_.back() += bytes;
+    batch_bytes_ += bytes.size();
+  }
+}
+
+void Connection::send() {
+  const bool was_full = unsent_bytes() >= kUnsentBytes;
+  if (unsent_bytes() > 0) {
+    const int sent = evbuffer_write(output_.get(), socket_.get());
+    if (sent < 0 && errno != EAGAIN && errno != EINTR) return close();
+    // Progress restarts the timeout.
+    if (sent > 0) writable_.stop();
+  }
+  if (was_full || unsent_bytes() > 0) {
+    writable_.start(kSendTimeout);
+  } else if (phase_ == Phase::kFinishing && !has_work()) {
+    phase_ = Phase::kLingering;
+    shutdown(socket_.get(), SHUT_WR);
+    readable_.start();
+    timer_.start(kLingerTimeout);
+  }
+}
+
+void Connection::close() {
+  phase_ = Phase::kClosed;
+  for (Event* event : {&readable_, &writable_, &timer_}) event->stop();
+  service_.loop.post(closed_);
+}
+
+}  // namespace kv

@@ -1,0 +1,84 @@
+// One client's socket, and the order of its requests and replies.
+#pragma once
+
+#include <event2/buffer.h>
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "event_loop.h"
+#include "session.h"
+#include "store.h"
+
+namespace kv {
+
+// What all connections share.
+struct Service {
+  EventLoop& loop;
+  Store& store;
+  std::string password;
+  Topology topology;
+};
+
+// The requests that have arrived form a batch, and the next one begins only after its outcome. They
+// therefore take effect in order, and a store that is busy stops the reading.
+class Connection : public std::enable_shared_from_this<Connection> {
+ public:
+  // `closed` runs in a later turn of the loop, and should destroy the connection.
+  Connection(const Service& service, int socket, std::function<void()> closed);
+
+  // Does whatever is possible now. Call it after the topology has changed.
+  void advance();
+
+ private:
+  enum class Phase {
+    kOpen,
+    // No more requests are taken, but the earlier ones are still answered.
+    kFinishing,
+    // Input is discarded for a moment, because closing on unread input could destroy the replies.
+    kLingering,
+    kClosed,
+  };
+
+  void receive();
+  void take_requests();
+  void take(Session::Action action);
+  bool dispatch();
+  void complete(const Outcome& outcome);
+  void time_out();
+  void answer(const std::vector<std::string>& replies);
+  void refuse_batch(const std::function<std::string(const Transaction&)>& error);
+  void reply(const std::string& bytes);
+  void send();
+  void close();
+  size_t unsent_bytes() const { return evbuffer_get_length(output_.get()); }
+  bool has_work() const { return !batch_.empty() || wants_slots_; }
+
+  const Service& service_;
+  const Descriptor socket_;
+  const std::function<void()> closed_;
+  Event readable_, writable_, timer_;
+  Phase phase_ = Phase::kOpen;
+
+  std::string input_;
+  bool has_input_ended_ = false;
+  Parser parser_;
+  Session session_;
+  Owned<evbuffer> output_ = own(evbuffer_new(), evbuffer_free);
+
+  std::vector<Transaction> batch_;
+  // For each transaction of the batch, the finished replies that follow its own.
+  std::vector<std::string> later_replies_;
+  // Of both vectors.
+  size_t batch_bytes_ = 0;
+  // CLUSTER SLOTS follows the batch, and needs a leader too.
+  bool wants_slots_ = false;
+  bool is_executing_ = false;
+  // A request was not executed, or may not have been. Nothing tells which later ones the client
+  // sent before it knew that, so this connection never executes again.
+  bool is_fenced_ = false;
+};
+
+}  // namespace kv

@@ -1,0 +1,73 @@
+#include "discovery.h"
+
+#include <cinttypes>
+#include <cstdio>
+
+namespace kv {
+namespace {
+
+constexpr int kSlots = 16'384;
+
+std::string node_reply(const std::string& address) {
+  const size_t colon = address.rfind(':');
+  char id[41];
+  std::snprintf(id, sizeof id, "%040" PRIx64, hash_bytes(address));
+  return resp::array(3) + resp::bulk(address.substr(0, colon)) +
+         resp::integer(parse_integer(address.substr(colon + 1)).value_or(0)) + resp::bulk(id);
+}
+
+}  // namespace
+
+// The CRC-16 (XMODEM) of the key, or of its hash tag in braces.
+int slot_of(std::string_view key) {
+  const size_t open = key.find('{'), close = key.find('}', open);
+  if (close != key.npos && close > open + 1) key = key.substr(open + 1, close - open - 1);
+  unsigned crc = 0;
+  for (const unsigned char byte : key) {
+    crc ^= byte << 8;
+    for (int bit = 0; bit < 8; ++bit) crc = crc << 1 ^ (crc & 0x8000 ? 0x1021 : 0);
+  }
+  return static_cast<int>(crc % kSlots);
+}
+
+std::string info_reply(const Topology& topology) {
+  return resp::bulk(std::string("# Server\r\nserver_name:kv_server\r\nredis_version:7.0.0\r\n"
+                                "redis_mode:cluster\r\n\r\n# Cluster\r\ncluster_enabled:1\r\n\r\n"
+                                "# Replication\r\nrole:") +
+                    (topology.is_leader ? "master" : "slave") + "\r\n");
+}
+
+std::string command_reply() {
+  std::string entries;
+  size_t count = 0;
+  for (const Command& command : all_commands()) {
+    if (command.kind == Command::kInternal) continue;
+    ++count;
+    entries += resp::array(7) + resp::bulk(command.name) + resp::integer(command.arity);
+    entries += resp::array(command.kind == Command::kWrite || command.kind == Command::kRead);
+    if (command.kind == Command::kWrite) entries += "+write\r\n";
+    if (command.kind == Command::kRead) entries += "+readonly\r\n";
+    entries += resp::integer(command.last_key != 0) + resp::integer(command.last_key) +
+               resp::integer(command.key_step) + resp::array(0);
+  }
+  return resp::array(count) + entries;
+}
+
+std::string slots_reply(const Topology& topology) {
+  std::string reply = resp::array(1) + resp::array(3 + topology.followers.size()) +
+                      resp::integer(0) + resp::integer(kSlots - 1) + node_reply(topology.leader);
+  for (const std::string& follower : topology.followers) reply += node_reply(follower);
+  return reply;
+}
+
+std::string moved_reply(const Topology& topology, const Transaction& transaction) {
+  int slot = 0;
+  for (const Request& request : transaction.requests) {
+    if (find_command(request[0])->last_key == 0) continue;
+    slot = slot_of(request[1]);
+    break;
+  }
+  return resp::error("MOVED " + std::to_string(slot) + ' ' + topology.leader);
+}
+
+}  // namespace kv

@@ -1,0 +1,108 @@
+// Keys that can expire, stored as rows. A row's key begins with a hash, which is the cursor of
+// SCAN, and its value begins with the deadline.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "bytes.h"
+#include "rows.h"
+
+namespace kv {
+
+struct Entry {
+  std::string value;
+  // In milliseconds since 1970, or 0 if the key does not expire.
+  int64_t deadline = 0;
+};
+
+// The keys as one transaction sees them. Whatever meets an overdue key removes it, so that a later
+// leader with a slower clock cannot bring it back.
+class Keyspace {
+ public:
+  // Removing this many of the longest keys still fits into a transaction.
+  static constexpr size_t kMaxScanKeys = 100;
+  // Bounds the reply of a transaction, and the time that it takes.
+  static constexpr size_t kMaxReadBytes = 8'000'000;
+
+  struct Scan {
+    std::vector<std::string> keys;
+    // 0 after the last key.
+    uint64_t cursor = 0;
+    size_t removed = 0;
+  };
+
+  Keyspace(Rows& rows, int64_t time) : rows_(rows), now_(time) {}
+
+  int64_t now() const { return now_; }
+  size_t bytes_read() const { return bytes_read_; }
+
+  std::optional<Entry> get(const std::string& key) {
+    const std::string stored = row_key(key);
+    std::optional<std::string> value = rows_.get(stored);
+    return value ? decode(stored, std::move(*value)) : std::nullopt;
+  }
+
+  void put(const std::string& key, const Entry& entry) {
+    if (entry.value.size() > Rows::kMaxValueBytes - kPrefix) {
+      throw std::invalid_argument("a value can have at most 31,992 bytes");
+    }
+    rows_.put(row_key(key), encode_number(entry.deadline, kPrefix) + entry.value);
+  }
+
+  void remove(const std::string& key) { rows_.remove(row_key(key)); }
+
+  Scan scan(uint64_t cursor, size_t count) {
+    count = std::clamp<size_t>(count, 1, kMaxScanKeys);
+    Scan result;
+    std::vector<Rows::Row> rows = rows_.scan(encode_number(cursor, kPrefix), "", count);
+    if (rows.size() == count) {
+      // The next call begins at the next hash, so this one takes all keys with the last hash.
+      result.cursor = Reader(rows.back().key).number(kPrefix) + 1;
+      const std::string before = result.cursor ? encode_number(result.cursor, kPrefix) : "";
+      for (Rows::Row& row : rows_.scan(rows.back().key + '\0', before, SIZE_MAX)) {
+        rows.push_back(std::move(row));
+      }
+    }
+    for (Rows::Row& row : rows) {
+      if (decode(row.key, std::move(row.value))) result.keys.push_back(row.key.substr(kPrefix));
+    }
+    result.removed = rows.size() - result.keys.size();
+    return result;
+  }
+
+ private:
+  static constexpr size_t kPrefix = 8;
+
+  static std::string row_key(const std::string& key) {
+    if (key.size() > Rows::kMaxKeyBytes - kPrefix) {
+      throw std::invalid_argument("a key can have at most 992 bytes");
+    }
+    return encode_number(hash_bytes(key), kPrefix) + key;
+  }
+
+  std::optional<Entry> decode(const std::string& stored_key, std::string value) {
+    bytes_read_ += stored_key.size() + value.size();
+    if (bytes_read_ > kMaxReadBytes) {
+      throw std::invalid_argument("a transaction can read at most 8,000,000 bytes");
+    }
+    const auto deadline = static_cast<int64_t>(Reader(value).number(kPrefix));
+    if (deadline != 0 && deadline < now_) {
+      rows_.remove(stored_key);
+      return std::nullopt;
+    }
+    value.erase(0, kPrefix);
+    return Entry{std::move(value), deadline};
+  }
+
+  Rows& rows_;
+  const int64_t now_;
+  size_t bytes_read_ = 0;
+};
+
+}  // namespace kv

@@ -1,0 +1,32 @@
+// Accepts clients, and keeps their connections.
+#pragma once
+
+#include <event2/listener.h>
+
+#include <map>
+#include <memory>
+#include <string>
+
+#include "connection.h"
+#include "sweeper.h"
+
+namespace kv {
+
+// Binds the port. Clients wait there until a Server accepts them.
+Owned<evconnlistener> listen_at(EventLoop& loop, const std::string& host, const std::string& port);
+
+class Server {
+ public:
+  Server(Service service, Owned<evconnlistener> listener, size_t max_clients);
+
+ private:
+  void accept(int socket);
+
+  Service service_;
+  const Owned<evconnlistener> listener_;
+  const size_t max_clients_;
+  std::map<int, std::shared_ptr<Connection>> connections_;
+  Sweeper sweeper_;
+};
+
+}  // namespace kv

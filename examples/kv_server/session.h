@@ -1,0 +1,50 @@
+// The meaning of one client's requests: the password, MULTI, and what needs no store.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "store.h"
+
+namespace kv {
+
+// The memory that a transaction takes, as the parser counts it.
+size_t size_of(const Transaction& transaction);
+
+class Session {
+ public:
+  // For one request, and for all requests between MULTI and EXEC.
+  static constexpr size_t kMaxRequestBytes = 5 << 20;
+  static constexpr size_t kMaxPasswordBytes = 1'024;
+
+  struct Quit {};
+  struct ListSlots {};
+  // A string is a finished reply.
+  using Action = std::variant<std::string, Transaction, ListSlots, Quit>;
+
+  // With an empty password, anyone is admitted. The string must outlive the session.
+  explicit Session(const std::string& password)
+      : password_(password), is_admitted_(password.empty()) {}
+
+  size_t max_request_bytes() const { return is_admitted_ ? kMaxRequestBytes : 65'536; }
+  Action handle(Request request, const Topology& topology);
+
+ private:
+  struct Multi {
+    Transaction transaction{{}, true};
+    size_t bytes = 0;
+    bool has_failed = false;
+  };
+
+  Action handle_local(const Request& request, const Topology& topology);
+  Action handle_in_multi(Request request, const Command& command);
+  std::string authenticate(const Request& request);
+  std::string refuse(const std::string& name, const std::string& error);
+
+  const std::string& password_;
+  bool is_admitted_;
+  std::optional<Multi> multi_;
+};
+
+}  // namespace kv

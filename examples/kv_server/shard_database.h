@@ -1,0 +1,160 @@
+// The state machine that the Shard replicates: its logs, its snapshots and its digest.
+#pragma once
+
+#include <mako_raft/shard.h>
+
+#include <mutex>
+
+#include "commands.h"
+#include "memory_table.h"
+
+namespace kv {
+
+// A log is the format, the leader's time and a batch of transactions. The response has a reply for
+// each transaction that was executed. A snapshot is the format, followed by keys and values.
+class ShardDatabase {
+ public:
+  static std::string encode(const std::vector<Transaction>& batch) {
+    std::string bytes;
+    for (const Transaction& transaction : batch) {
+      bytes += encode_number(transaction.is_multi, 1);
+      bytes += encode_number(transaction.requests.size(), 4);
+      for (const Request& request : transaction.requests) {
+        bytes += encode_number(request.size(), 4);
+        for (const std::string& argument : request) append_string(bytes, argument);
+      }
+    }
+    return bytes;
+  }
+
+  static std::string log_of(int64_t now, const std::string& batch) {
+    return encode_number(kFormat, 1) + encode_number(now, 8) + batch;
+  }
+
+  // Returns the response without changing anything, or nothing if the log meets an overdue key.
+  std::optional<std::string> read(std::string_view log) {
+    try {
+      return run(log, MemoryTransaction::kReadOnly);
+    } catch (const MemoryTransaction::NeedsWrite&) {
+      return std::nullopt;
+    }
+  }
+
+  // Only partition 0 is used, so any others have empty snapshots.
+  mako_raft::ShardHost callbacks() {
+    mako_raft::ShardHost host;
+    host.host_format = kFormat;
+    host.apply = [this](const mako_raft_committed_log& log) {
+      return run({log.bytes, log.length}, MemoryTransaction::kReadWrite);
+    };
+    // After a live scan, some logs would be applied twice, which INCR does not allow.
+    host.save_mode = MAKO_RAFT_SAVE_CAPTURED;
+    host.capture = [this](uint32_t partition) {
+      if (partition == 0) captured_ = table_;
+    };
+    host.save = [this](uint32_t partition, mako_raft::ShardOutput& output) {
+      if (partition == 0) save(output);
+    };
+    host.load = [this](uint32_t partition, mako_raft::ShardInput& input) {
+      if (partition == 0) load(input);
+    };
+    host.digest = [this](uint32_t partition) { return partition == 0 ? digest() : 0; };
+    return host;
+  }
+
+ private:
+  // A new command or encoding needs a new format, and so does a change of a limit or of what a
+  // command does. See "Formats of the host" in docs/upgrading.md.
+  static constexpr uint32_t kFormat = 1;
+  // The rest of a batch is left out once it has read this much, which bounds the response.
+  static constexpr size_t kBatchReadBytes = 1 << 20;
+
+  static void check_format(uint64_t format) {
+    if (format == kFormat) return;
+    throw std::runtime_error("the data is from a later version of kv_server, or another program");
+  }
+
+  static Transaction decode(Reader& reader) {
+    Transaction transaction{{}, reader.number(1) != 0};
+    for (size_t requests = reader.number(4); requests > 0; --requests) {
+      Request& request = transaction.requests.emplace_back();
+      request.reserve(4);
+      for (size_t left = reader.number(4); left > 0; --left) request.emplace_back(reader.string());
+    }
+    return transaction;
+  }
+
+  std::string run(std::string_view log, MemoryTransaction::Access access) {
+    Reader reader(log);
+    check_format(reader.number(1));
+    const auto now = static_cast<int64_t>(reader.number(8));
+    std::string response;
+    for (size_t bytes_read = 0; !reader.at_end() && bytes_read < kBatchReadBytes;) {
+      const Transaction transaction = decode(reader);
+      const std::lock_guard lock(mutex_);
+      MemoryTransaction rows(table_, access);
+      Keyspace keys(rows, now);
+      try {
+        append_string(response, execute(transaction, keys));
+      } catch (const std::invalid_argument& limit) {
+        rows.roll_back();
+        append_string(response, resp::error(std::string("ERR ") + limit.what()));
+      }
+      bytes_read += keys.bytes_read();
+    }
+    return response;
+  }
+
+  // Runs beside `apply`, which copies a page before it writes to it, until the page is released.
+  void save(mako_raft::ShardOutput& output) {
+    const auto release = [this](size_t index) {
+      const std::lock_guard lock(mutex_);
+      captured_.clear_page(index);
+    };
+    size_t index = 0;
+    try {
+      output.write(encode_number(kFormat, 1));
+      for (; index < MemoryTable::kPages; release(index++)) {
+        std::string bytes;
+        for (const auto& [key, value] : captured_.page(index)) {
+          append_string(bytes, key);
+          append_string(bytes, value);
+        }
+        output.write(bytes);
+      }
+    } catch (...) {
+      while (index < MemoryTable::kPages) release(index++);
+      throw;
+    }
+  }
+
+  void load(mako_raft::ShardInput& input) {
+    const auto read_string = [&](const std::string& header) {
+      const size_t length = Reader(header).number(4);
+      return std::string(Reader(input.read(std::min(length, Rows::kMaxValueBytes))).take(length));
+    };
+    check_format(Reader(input.read(1)).number(1));
+    MemoryTable loaded;
+    for (std::string header = input.read(4); !header.empty(); header = input.read(4)) {
+      const std::string key = read_string(header);
+      loaded.exchange(key, read_string(input.read(4)));
+    }
+    const std::lock_guard lock(mutex_);
+    std::swap(table_, loaded);
+  }
+
+  uint64_t digest() const {
+    uint64_t hash = 0;
+    for (size_t i = 0; i < MemoryTable::kPages && !mako_raft_digest_is_cancelled(); ++i) {
+      for (const auto& [key, value] : table_.page(i)) hash += hash_bytes(value, hash_bytes(key));
+    }
+    return hash;
+  }
+
+  // Only the partition's thread writes to the table, so that thread may read it without the lock.
+  std::mutex mutex_;
+  MemoryTable table_;
+  MemoryTable captured_;
+};
+
+}  // namespace kv

@@ -1,0 +1,135 @@
+#include "shard_store.h"
+
+#include <mako_raft/shard.h>
+
+#include <chrono>
+
+#include "shard_database.h"
+
+namespace kv {
+namespace {
+
+using mako_raft::ShardResult;
+
+constexpr std::chrono::seconds kBarrierTimeout{1};
+
+int64_t now() {
+  return std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
+}
+
+Outcome outcome_of(std::string_view response) {
+  Outcome outcome;
+  for (Reader reader(response); !reader.at_end();) outcome.replies.emplace_back(reader.string());
+  return outcome;
+}
+
+Outcome outcome_of(const ShardResult& result) {
+  switch (result.status) {
+    case MAKO_RAFT_OK:
+      return outcome_of(result.response);
+    case MAKO_RAFT_NOT_LEADER:
+    case MAKO_RAFT_LOST:
+    case MAKO_RAFT_UNAVAILABLE:
+    case MAKO_RAFT_SHUT_DOWN:
+      return {};
+    case MAKO_RAFT_INVALID:
+      return {{resp::error("ERR " + result.error)}};
+    default:
+      return {{}, true};
+  }
+}
+
+Topology topology_of(const mako_raft::ShardState& state, const std::string& process) {
+  Topology topology{state.is_leader, {}, {}};
+  for (const auto& [name, address] : state.members) {
+    if (!address) continue;
+    if (name != state.leader) {
+      topology.followers.push_back(*address);
+    } else if (name == process ? state.is_leader : state.has_quorum) {
+      topology.leader = *address;
+    }
+  }
+  return topology;
+}
+
+// A batch that writes is one log. One that only reads waits for a read barrier instead.
+class ShardStore : public Store {
+ public:
+  ShardStore(EventLoop& loop, const std::string& process, const std::vector<std::string>& files,
+             const std::string& address)
+      : loop_(loop), process_(process), shard_(process, files, database_.callbacks()) {
+    shard_.publish(address);
+  }
+
+  void execute(const std::vector<Transaction>& batch, Done done) override {
+    std::string bytes = ShardDatabase::encode(batch);
+    if (has_writes(batch)) return write(ShardDatabase::log_of(now(), bytes), std::move(done));
+    after(shard_.read_barrier(kBarrierTimeout),
+          [this, bytes = std::move(bytes), done = std::move(done)](const ShardResult& barrier) {
+            if (!barrier.is_ok()) return done(outcome_of(barrier));
+            read(ShardDatabase::log_of(now(), bytes), done);
+          });
+  }
+
+  void watch(std::function<void(Topology)> changed) override {
+    changed_ = std::move(changed);
+    watch_state(0);
+  }
+
+  void shut_down() override { shard_.shutdown(); }
+
+ private:
+  void read(const std::string& log, const Done& done) {
+    const std::optional<std::string> response = database_.read(log);
+    if (!response) return write(log, done);
+    done(outcome_of(*response));
+  }
+
+  void write(const std::string& log, Done done) {
+    mako_raft::Pending receipt = shard_.try_submit(0, log);
+    if (receipt.refusal() == MAKO_RAFT_QUEUE_FULL) {
+      after(shard_.watch_queue(0, log.size()),
+            [done = std::move(done)](const ShardResult&) { done({}); });
+    } else {
+      after(std::move(receipt),
+            [done = std::move(done)](const ShardResult& result) { done(outcome_of(result)); });
+    }
+  }
+
+  void watch_state(uint64_t seen) {
+    after(shard_.watch_state(seen), [this](const ShardResult&) {
+      try {
+        const mako_raft::ShardState state = shard_.state();
+        changed_(topology_of(state, process_));
+        watch_state(state.version);
+      } catch (const mako_raft::ShardError&) {
+        // The replica has ended, and shut_down reports why.
+        loop_.stop();
+      }
+    });
+  }
+
+  // Runs `next` on the event loop once the result is known.
+  void after(mako_raft::Pending pending, std::function<void(const ShardResult&)> next) {
+    std::move(pending).then([&loop = loop_, next = std::move(next)](ShardResult result) mutable {
+      loop.post([next = std::move(next), result = std::move(result)] { next(result); });
+    });
+  }
+
+  EventLoop& loop_;
+  const std::string process_;
+  std::function<void(Topology)> changed_;
+  ShardDatabase database_;
+  // Last, so that its callbacks end before the database is destroyed.
+  mako_raft::Shard shard_;
+};
+
+}  // namespace
+
+std::unique_ptr<Store> start_shard_store(EventLoop& loop, const std::string& process,
+                                         const std::vector<std::string>& files,
+                                         const std::string& address) {
+  return std::make_unique<ShardStore>(loop, process, files, address);
+}
+
+}  // namespace kv
