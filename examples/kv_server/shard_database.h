@@ -43,7 +43,7 @@ class ShardDatabase {
   // Only partition 0 is used, so any others have empty snapshots.
   mako_raft::ShardHost callbacks() {
     mako_raft::ShardHost host;
-    host.host_format = kFormat;
+    host.format = kFormat;
     host.apply = [this](const mako_raft_committed_log& log) {
       return run({log.bytes, log.length}, MemoryTransaction::kReadWrite);
     };

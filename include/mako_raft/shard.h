@@ -32,6 +32,8 @@ struct ShardState {
   std::string database;
   // Each member's name, with its published text if that is known.
   std::map<std::string, std::optional<std::string>> members;
+  // The newest format that the host may write.
+  uint32_t host_format = 0;
 };
 
 // Any thread may call the methods. Those that return a Pending report errors through it, and the
@@ -95,6 +97,7 @@ class Shard {
                                                                              mako_raft_state_free);
     ShardState copy{raw->version,      raw->term, raw->is_leader, raw->has_quorum,
                     text(raw->leader), raw->role, raw->database,  {}};
+    copy.host_format = raw->host_format;
     for (size_t i = 0; i < raw->member_count; ++i) {
       copy.members[raw->members[i]] = text(raw->published[i]);
     }

@@ -67,7 +67,7 @@ struct ShardHost {
 
   int32_t save_mode = MAKO_RAFT_SAVE_BLOCKING;
   uint32_t digest_version = 0;
-  uint32_t host_format = 0;
+  uint32_t format = 0;
 };
 
 // The last argument of Shard's constructors: a ShardHost, or the C structure, which can also
@@ -80,7 +80,7 @@ class AnyHost {
     raw_.base.size = sizeof raw_;
     raw_.base.destructor = [](void* context) noexcept { delete &of(context); };
     raw_.save_mode = owned_->save_mode;
-    raw_.host_format = owned_->host_format;
+    raw_.format = owned_->format;
     if (owned_->apply) raw_.try_apply = apply;
     if (owned_->save) raw_.base.save = save;
     if (owned_->load) raw_.base.load = load;
