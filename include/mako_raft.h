@@ -1256,7 +1256,8 @@ void mako_raft_gate_leave(const struct mako_raft_gate *gate);
 
 // Declares the newest format of its own logs and snapshots that this host can read. The numbers are
 // the host's, and a host that never calls this has format 0. It can be called at any time after
-// mako_raft_setup, and holds until the shutdown.
+// mako_raft_setup, and holds until the shutdown. A shard handle takes its format from
+// mako_raft_extended_host instead.
 //
 // Once every member supports level 10 and has declared a format above 0, the shard moves to that
 // level, which ends the possibility of a rollback. A lower raft.level_max on any member prevents that.
