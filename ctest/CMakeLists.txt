@@ -111,6 +111,11 @@ set_tests_properties(surface.two_shards_in_one_process PROPERTIES TIMEOUT 120)
 mako_raft_surface_program(receipt_outcomes surface/receipt_outcomes.c MakoRaft::mako_raft)
 add_test(NAME surface.a_receipt_has_three_outcomes COMMAND receipt_outcomes)
 
+mako_raft_surface_program(event_loop surface/event_loop.c MakoRaft::mako_raft)
+set_target_properties(event_loop PROPERTIES C_STANDARD 11)
+add_test(NAME surface.an_event_loop_needs_no_thread_or_timer COMMAND event_loop)
+set_tests_properties(surface.an_event_loop_needs_no_thread_or_timer PROPERTIES TIMEOUT 120)
+
 mako_raft_surface_program(extended_host surface/extended_host.c MakoRaft::mako_raft Threads::Threads)
 add_test(NAME surface.an_extended_host_fails_and_resumes
   COMMAND sh -c [[data=$(mktemp -d); "$0" "$data"; status=$?; rm -rf "$data"; exit $status]] $<TARGET_FILE:extended_host>)

@@ -18,6 +18,7 @@ smoke_tests='
   surface.c_program c_abi_test
   surface.two_shards_in_one_process two_shards
   surface.a_receipt_has_three_outcomes receipt_outcomes
+  surface.an_event_loop_ event_loop
   surface.an_extended_host_ extended_host
   surface.failover_in_c failover_in_c
   surface.rust_log_applies log_lines

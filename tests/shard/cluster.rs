@@ -2,6 +2,7 @@
 
 #[cfg(feature = "tls")]
 mod certificates;
+mod published;
 mod slow_hosts;
 
 use std::collections::BTreeSet;

@@ -8,12 +8,13 @@ use harness::shard::{shut_down, start_shard, wait_for_voters, Layout, NAMES, PAR
 use harness::wait::eventually;
 use harness::SOON;
 use mako_raft::config::Builder;
-use mako_raft::{Applied, Error, Execution, Host, Log, Shard};
+use mako_raft::{Applied, Declarations, Error, Execution, Host, Log, Shard};
 use parking_lot::Mutex;
 
 #[derive(Default)]
 pub struct Lists {
     pub execution: Execution,
+    pub declarations: Declarations,
     pub lists: [Mutex<Vec<String>>; PARTITIONS as usize],
     pub loads: AtomicUsize,
     pub panics_in_apply: AtomicBool,
@@ -48,6 +49,10 @@ impl Host for Lists {
 
     fn execution(&self) -> Execution {
         self.execution
+    }
+
+    fn declarations(&self) -> Declarations {
+        self.declarations
     }
 
     fn pause(&self) {

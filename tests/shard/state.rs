@@ -1,5 +1,9 @@
 //! Waits for changes of the leader and of the quorum.
 
+use std::future::Future;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use harness::shard::Layout;
@@ -47,4 +51,24 @@ fn a_wait_ends_at_its_timeout_and_with_the_replica() {
     shard.shutdown().unwrap();
     assert_eq!(change.wait_timeout(Duration::ZERO), Err(Error::ShutDown));
     assert_eq!(shard.state(), Err(Error::ShutDown));
+}
+
+#[test]
+fn abandoned_waits_are_released_although_the_state_does_not_change() {
+    struct Task;
+    impl Wake for Task {
+        fn wake(self: Arc<Self>) {}
+    }
+    let Replica { shard, .. } =
+        Replica::start(&Layout::new().in_memory("a"), Execution::AfterCommit);
+    let (version, task) = (shard.state().unwrap().version, Arc::new(Task));
+    let (kept, waker) = (shard.state_changed(version), Waker::from(task.clone()));
+    for _ in 0..1_000 {
+        let wait = pin!(shard.state_changed(version));
+        assert!(wait.poll(&mut Context::from_waker(&waker)).is_pending());
+    }
+    // Each wait that the shard still holds has a reference to the task.
+    assert!(Arc::strong_count(&task) < 20);
+    shard.publish("a change").unwrap();
+    assert_eq!(kept.wait_timeout(Duration::ZERO).unwrap().version, version + 1);
 }

@@ -93,7 +93,8 @@ static void begin(bool has_handle, const char *data_dir) {
   for (int at = 0; at < 4; ++at) CHECK(sem_init(semaphores[at], 0, 0) == 0);
   gate = mako_raft_gate_new();
   if (has_handle) {
-    const mako_raft_extended_host host = {.failover = callbacks, .undo = undo};
+    const mako_raft_extended_host host = {
+        .failover = callbacks, .undo = undo, .timestamp_limit = 1000};
     CHECK(start_handle(host, data_dir) == MAKO_RAFT_OK);
   } else {
     set_up_lone_replica();
@@ -198,6 +199,17 @@ static void a_host_with_the_size_of_0_3_0_has_no_undo(void) {
   undo = NULL;
 }
 
+static void a_host_with_the_size_of_0_5_0_has_no_limit_on_timestamps(void) {
+  const size_t sizes[] = {168, sizeof(mako_raft_extended_host)};
+  const uint64_t limits[] = {0, 1000};
+  for (int at = 0; at < 2; ++at) {
+    host_size = sizes[at];
+    begin(true, NULL);
+    CHECK(mako_raft_shard_timestamp_limit(shard) == limits[at]);
+    end();
+  }
+}
+
 static void *submit_while_cancelled(void *status) {
   pthread_cancel(pthread_self());
   *(mako_raft_status *)status = submit(0);
@@ -247,6 +259,8 @@ static void wrong_registrations_are_refused(void) {
   expect_error(start_handle(mixed, NULL), MAKO_RAFT_INVALID, "replaces");
   expect_error(start_handle((mako_raft_extended_host){.undo = record_cut}, NULL), MAKO_RAFT_INVALID,
                "host.undo needs host.failover");
+  expect_error(start_handle((mako_raft_extended_host){.timestamp_limit = 9}, NULL),
+               MAKO_RAFT_INVALID, "host.timestamp_limit needs host.failover");
   begin(false, NULL);
   expect_error(mako_raft_register_failover(&callbacks, NULL, &destroyed, post), MAKO_RAFT_ORDER,
                "before setup2");
@@ -263,6 +277,7 @@ int main(int argc, char **argv) {
     a_cancelled_thread_drops_no_log(has_handle);
   }
   a_host_with_the_size_of_0_3_0_has_no_undo();
+  a_host_with_the_size_of_0_5_0_has_no_limit_on_timestamps();
   a_takeover_cuts_a_held_log(argv[1]);
   return 0;
 }

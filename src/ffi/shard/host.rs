@@ -255,8 +255,8 @@ impl ForeignHost {
             capture,
             save_mode: checked_save_mode(save_mode, host.save.is_some(), capture.is_some())?,
             digest: DigestFunction::new(digest),
-            execution: execution_of(&host, try_apply.is_some(), failover.is_some())?,
             declarations: declarations_of(format, limits, failover.is_some())?,
+            execution: execution_of(&host, try_apply.is_some(), failover.is_some())?,
             failover,
             has_returned: Default::default(),
         })
