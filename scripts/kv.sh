@@ -76,6 +76,7 @@ configuration="site:
 process: {a: a, b: b, c: c}
 host: {a: 127.0.0.1, b: 127.0.0.1, c: 127.0.0.1}"
 [ -e "$data/shard.yml" ] || echo "$configuration" >"$data/shard.yml"
+grep -qF "\"a:$((port + 3))\"" "$data/shard.yml" || fail "$data was made with another --port; use that one, or another --data"
 
 trap stop_replicas EXIT
 trap 'exit 0' INT TERM

@@ -216,6 +216,8 @@ std::string scan(Keyspace& keys, const Request& request) {
   std::string matches;
   size_t found = 0;
   for (const std::string& key : result.keys) {
+    // A long pattern can go over the key many times.
+    keys.count_read(key.size() * (pattern.size() / 8));
     if (!wants_strings || !matches_glob(pattern, key)) continue;
     matches += resp::bulk(key);
     ++found;

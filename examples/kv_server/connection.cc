@@ -17,6 +17,7 @@ constexpr size_t kUnsentBytes = 8 << 20;
 constexpr std::chrono::seconds kSendTimeout{10};
 // Clients soon give up after CLUSTERDOWN, so requests wait through an election.
 constexpr std::chrono::seconds kLeaderTimeout{5};
+constexpr std::chrono::seconds kPasswordTimeout{60};
 constexpr std::chrono::seconds kLingerTimeout{1};
 
 std::string no_leader(const Transaction&) {
@@ -36,9 +37,14 @@ Connection::Connection(const Service& service, int socket, std::function<void()>
       closed_(std::move(closed)),
       readable_(service.loop.base(), socket, EV_READ | EV_PERSIST, [this](short) { receive(); }),
       writable_(service.loop.base(), socket, EV_WRITE,
-                [this](short flags) { flags& EV_WRITE ? advance() : close(); }),
+                [this](short flags) { resume_sending(flags); }),
       timer_(service.loop.base(), -1, 0, [this](short) { time_out(); }),
+      password_timer_(service.loop.base(), -1, 0,
+                      [this](short) {
+                        if (!session_.is_admitted()) close();
+                      }),
       session_(service.password) {
+  password_timer_.start(kPasswordTimeout);
   readable_.start();
 }
 
@@ -53,11 +59,18 @@ void Connection::receive() {
 }
 
 void Connection::advance() {
+  // A closed connection keeps its place while the store has its batch, which bounds those batches.
+  if (phase_ == Phase::kClosed && !is_executing_ && closed_) {
+    service_.loop.post(std::exchange(closed_, nullptr));
+  }
   if (phase_ >= Phase::kLingering) return;
-  while (!is_executing_ && unsent_bytes() < kUnsentBytes) {
+  if (!service_.topology.leader.empty()) has_given_up_ = false;
+  while (!is_executing_ && !is_output_full()) {
     take_requests();
     if (!dispatch()) break;
   }
+  // The client needs a new connection to use this leader.
+  if (is_fenced_ && service_.topology.is_leader) phase_ = Phase::kFinishing;
   // A busy leader may take any time, so the timer runs only while this replica does not lead.
   const bool is_stalled =
       is_executing_ ? !service_.topology.is_leader : has_work() && service_.topology.leader.empty();
@@ -66,11 +79,17 @@ void Connection::advance() {
   send();
 }
 
+void Connection::finish() {
+  if (phase_ >= Phase::kLingering) return;
+  phase_ = Phase::kFinishing;
+  time_out();
+}
+
 void Connection::take_requests() {
   std::string_view rest = input_;
   try {
     while (phase_ == Phase::kOpen && !wants_slots_ && batch_.size() < kBatchTransactions &&
-           batch_bytes_ < kBatchBytes && unsent_bytes() < kUnsentBytes) {
+           batch_bytes_ < kBatchBytes && !is_output_full()) {
       std::optional<Request> request = parser_.parse(rest, session_.max_request_bytes());
       if (!request) {
         if (has_input_ended_) phase_ = Phase::kFinishing;
@@ -103,10 +122,13 @@ void Connection::take(Session::Action action) {
 // Returns false if there is nothing to do, or no leader to do it.
 bool Connection::dispatch() {
   const Topology& topology = service_.topology;
-  if (!has_work() || topology.leader.empty()) return false;
+  const bool has_leader = !topology.leader.empty();
+  if (!has_work() || (!has_leader && !has_given_up_)) return false;
   if (batch_.empty()) {
     wants_slots_ = false;
-    reply(slots_reply(topology));
+    reply(has_leader ? slots_reply(topology) : no_leader({}));
+  } else if (!has_leader) {
+    refuse_batch(no_leader);
   } else if (topology.is_leader && !is_fenced_) {
     is_executing_ = true;
     service_.store.execute(batch_, [weak = weak_from_this()](const Outcome& outcome) {
@@ -114,8 +136,6 @@ bool Connection::dispatch() {
     });
   } else {
     refuse_batch([&](const Transaction& refused) { return moved_reply(topology, refused); });
-    // The client is sent to this same replica, and needs a new connection for that.
-    if (topology.is_leader && input_.empty()) phase_ = Phase::kFinishing;
   }
   return true;
 }
@@ -130,9 +150,11 @@ void Connection::complete(const Outcome& outcome) {
 
 void Connection::time_out() {
   if (phase_ == Phase::kLingering) return close();
-  const bool may_have_written = std::exchange(is_executing_, false) && has_writes(batch_);
-  if (!batch_.empty()) refuse_batch(may_have_written ? unknown_outcome : no_leader);
-  if (std::exchange(wants_slots_, false)) reply(no_leader({}));
+  has_given_up_ = true;
+  if (std::exchange(is_executing_, false)) {
+    is_fenced_ = true;
+    if (has_writes(batch_)) refuse_batch(unknown_outcome);
+  }
   advance();
 }
 
@@ -168,7 +190,7 @@ void Connection::reply(const std::string& bytes) {
 }
 
 void Connection::send() {
-  const bool was_full = unsent_bytes() >= kUnsentBytes;
+  const bool was_full = is_output_full();
   if (unsent_bytes() > 0) {
     const int sent = evbuffer_write(output_.get(), socket_.get());
     if (sent < 0 && errno != EAGAIN && errno != EINTR) return close();
@@ -185,10 +207,21 @@ void Connection::send() {
   }
 }
 
+void Connection::resume_sending(short flags) {
+  // A socket is reported only once much of its buffer is free, so a slow reader can reach the
+  // timeout.
+  if ((flags & EV_WRITE) == 0 && evbuffer_write(output_.get(), socket_.get()) <= 0) return close();
+  advance();
+}
+
+bool Connection::is_output_full() const {
+  return unsent_bytes() >= (session_.is_admitted() ? kUnsentBytes : kInputBytes);
+}
+
 void Connection::close() {
   phase_ = Phase::kClosed;
   for (Event* event : {&readable_, &writable_, &timer_}) event->stop();
-  service_.loop.post(closed_);
+  advance();
 }
 
 }  // namespace kv

@@ -31,6 +31,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   // Does whatever is possible now. Call it after the topology has changed.
   void advance();
+  // Answers the requests that it has taken and closes, after the store has shut down.
+  void finish();
 
  private:
   enum class Phase {
@@ -52,14 +54,16 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void refuse_batch(const std::function<std::string(const Transaction&)>& error);
   void reply(const std::string& bytes);
   void send();
+  void resume_sending(short flags);
   void close();
   size_t unsent_bytes() const { return evbuffer_get_length(output_.get()); }
+  bool is_output_full() const;
   bool has_work() const { return !batch_.empty() || wants_slots_; }
 
   const Service& service_;
   const Descriptor socket_;
-  const std::function<void()> closed_;
-  Event readable_, writable_, timer_;
+  std::function<void()> closed_;
+  Event readable_, writable_, timer_, password_timer_;
   Phase phase_ = Phase::kOpen;
 
   std::string input_;
@@ -71,11 +75,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::vector<Transaction> batch_;
   // For each transaction of the batch, the finished replies that follow its own.
   std::vector<std::string> later_replies_;
-  // Of both vectors.
+  // The total size of both vectors.
   size_t batch_bytes_ = 0;
   // CLUSTER SLOTS follows the batch, and needs a leader too.
   bool wants_slots_ = false;
   bool is_executing_ = false;
+  // The wait for a leader has timed out, so further requests do not wait until one is known.
+  bool has_given_up_ = false;
   // A request was not executed, or may not have been. Nothing tells which later ones the client
   // sent before it knew that, so this connection never executes again.
   bool is_fenced_ = false;

@@ -72,6 +72,7 @@ class EventLoop {
 
   event_base* base() const { return base_.get(); }
   void run() { event_base_dispatch(base()); }
+  void run_once() { event_base_loop(base(), EVLOOP_ONCE); }
   void stop() { event_base_loopbreak(base()); }
 
   // The only method that other threads may call.

@@ -42,6 +42,13 @@ class Keyspace {
   int64_t now() const { return now_; }
   size_t bytes_read() const { return bytes_read_; }
 
+  void count_read(size_t bytes) {
+    bytes_read_ += bytes;
+    if (bytes_read_ > kMaxReadBytes) {
+      throw std::invalid_argument("a transaction can read at most 8,000,000 bytes");
+    }
+  }
+
   std::optional<Entry> get(const std::string& key) {
     const std::string stored = row_key(key);
     std::optional<std::string> value = rows_.get(stored);
@@ -87,10 +94,7 @@ class Keyspace {
   }
 
   std::optional<Entry> decode(const std::string& stored_key, std::string value) {
-    bytes_read_ += stored_key.size() + value.size();
-    if (bytes_read_ > kMaxReadBytes) {
-      throw std::invalid_argument("a transaction can read at most 8,000,000 bytes");
-    }
+    count_read(stored_key.size() + value.size());
     const auto deadline = static_cast<int64_t>(Reader(value).number(kPrefix));
     if (deadline != 0 && deadline < now_) {
       rows_.remove(stored_key);

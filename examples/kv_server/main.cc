@@ -128,8 +128,7 @@ void serve(const Options& options) {
                options.announce.c_str(), options.password.empty() ? "without" : "with");
   loop.run();
   store->shut_down();
-  // Sends the replies of the last batches.
-  loop.run_posted();
+  server.finish();
 }
 
 }  // namespace

@@ -39,6 +39,17 @@ Server::Server(Service service, Owned<evconnlistener> listener, size_t max_clien
   });
 }
 
+void Server::finish() {
+  listener_.reset();
+  service_.topology = {};
+  service_.loop.run_posted();
+  for (const auto& [socket, connection] : connections_) connection->finish();
+  bool is_late = false;
+  Event timer(service_.loop.base(), -1, 0, [&](short) { is_late = true; });
+  timer.start(std::chrono::seconds(1));
+  while (!connections_.empty() && !is_late) service_.loop.run_once();
+}
+
 void Server::accept(int socket) {
   if (connections_.size() >= max_clients_) {
     const std::string error = resp::error("ERR max number of clients reached");
@@ -46,7 +57,9 @@ void Server::accept(int socket) {
     close(socket);
     return;
   }
-  const int on = 1;
+  const int on = 1, idle_seconds = 300;
+  setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+  setsockopt(socket, IPPROTO_TCP, TCP_KEEPIDLE, &idle_seconds, sizeof idle_seconds);
   setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   connections_[socket] = std::make_shared<Connection>(
       service_, socket, [this, socket] { connections_.erase(socket); });

@@ -19,11 +19,14 @@ class Server {
  public:
   Server(Service service, Owned<evconnlistener> listener, size_t max_clients);
 
+  // Sends the last replies, for at most a second. Call it after the store has shut down.
+  void finish();
+
  private:
   void accept(int socket);
 
   Service service_;
-  const Owned<evconnlistener> listener_;
+  Owned<evconnlistener> listener_;
   const size_t max_clients_;
   std::map<int, std::shared_ptr<Connection>> connections_;
   Sweeper sweeper_;

@@ -82,8 +82,10 @@ Session::Action Session::handle_in_multi(Request request, const Command& command
 
 std::string Session::authenticate(const Request& request) {
   if (request.size() > 3) return resp::error("ERR AUTH takes a password, and a user before it");
-  if (password_.empty()) return resp::error("ERR this server has no password");
-  if (!is_password(request.back(), password_) || (request.size() == 3 && request[1] != "default")) {
+  const bool has_user = request.size() == 3;
+  if (password_.empty() && !has_user) return resp::error("ERR this server has no password");
+  const bool is_right = password_.empty() || is_password(request.back(), password_);
+  if (!is_right || (has_user && request[1] != "default")) {
     return resp::error("WRONGPASS wrong password, or a user other than 'default'");
   }
   is_admitted_ = true;

@@ -27,6 +27,7 @@ class Session {
   explicit Session(const std::string& password)
       : password_(password), is_admitted_(password.empty()) {}
 
+  bool is_admitted() const { return is_admitted_; }
   size_t max_request_bytes() const { return is_admitted_ ? kMaxRequestBytes : 65'536; }
   Action handle(Request request, const Topology& topology);
 

@@ -40,31 +40,32 @@ class ShardDatabase {
     }
   }
 
+  // The callbacks share the database, because one may outlast a shutdown that times out.
   // Only partition 0 is used, so any others have empty snapshots.
-  mako_raft::ShardHost callbacks() {
+  static mako_raft::ShardHost callbacks(const std::shared_ptr<ShardDatabase>& self) {
     mako_raft::ShardHost host;
     host.format = kFormat;
-    host.apply = [this](const mako_raft_committed_log& log) {
-      return run({log.bytes, log.length}, MemoryTransaction::kReadWrite);
+    host.apply = [self](const mako_raft_committed_log& log) {
+      return self->run({log.bytes, log.length}, MemoryTransaction::kReadWrite);
     };
     // After a live scan, some logs would be applied twice, which INCR does not allow.
     host.save_mode = MAKO_RAFT_SAVE_CAPTURED;
-    host.capture = [this](uint32_t partition) {
-      if (partition == 0) captured_ = table_;
+    host.capture = [self](uint32_t partition) {
+      if (partition == 0) self->captured_ = self->table_;
     };
-    host.save = [this](uint32_t partition, mako_raft::ShardOutput& output) {
-      if (partition == 0) save(output);
+    host.save = [self](uint32_t partition, mako_raft::ShardOutput& output) {
+      if (partition == 0) self->save(output);
     };
-    host.load = [this](uint32_t partition, mako_raft::ShardInput& input) {
-      if (partition == 0) load(input);
+    host.load = [self](uint32_t partition, mako_raft::ShardInput& input) {
+      if (partition == 0) self->load(input);
     };
-    host.digest = [this](uint32_t partition) { return partition == 0 ? digest() : 0; };
+    host.digest = [self](uint32_t partition) { return partition == 0 ? self->digest() : 0; };
     return host;
   }
 
  private:
-  // A new command or encoding needs a new format, and so does a change of a limit or of what a
-  // command does. See "Formats of the host" in docs/upgrading.md.
+  // A new command, encoding or limit needs a second format beside this one, which may be written
+  // only once ShardState::host_format allows it. See "Formats of the host" in docs/upgrading.md.
   static constexpr uint32_t kFormat = 1;
   // The rest of a batch is left out once it has read this much, which bounds the response.
   static constexpr size_t kBatchReadBytes = 1 << 20;

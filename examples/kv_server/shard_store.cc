@@ -3,6 +3,7 @@
 #include <mako_raft/shard.h>
 
 #include <chrono>
+#include <deque>
 
 #include "shard_database.h"
 
@@ -11,7 +12,8 @@ namespace {
 
 using mako_raft::ShardResult;
 
-constexpr std::chrono::seconds kBarrierTimeout{1};
+// Far longer than any backlog, because a repeated barrier waits for newer logs again.
+constexpr std::chrono::seconds kBarrierTimeout{60};
 
 int64_t now() {
   return std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
@@ -57,17 +59,19 @@ class ShardStore : public Store {
  public:
   ShardStore(EventLoop& loop, const std::string& process, const std::vector<std::string>& files,
              const std::string& address)
-      : loop_(loop), process_(process), shard_(process, files, database_.callbacks()) {
+      : loop_(loop),
+        process_(process),
+        shard_(process, files, ShardDatabase::callbacks(database_)) {
     shard_.publish(address);
   }
 
   void execute(const std::vector<Transaction>& batch, Done done) override {
     std::string bytes = ShardDatabase::encode(batch);
-    if (has_writes(batch)) return write(ShardDatabase::log_of(now(), bytes), std::move(done));
+    if (has_writes(batch)) return write(std::move(bytes), std::move(done));
     after(shard_.read_barrier(kBarrierTimeout),
           [this, bytes = std::move(bytes), done = std::move(done)](const ShardResult& barrier) {
             if (!barrier.is_ok()) return done(outcome_of(barrier));
-            read(ShardDatabase::log_of(now(), bytes), done);
+            read(bytes, done);
           });
   }
 
@@ -79,20 +83,28 @@ class ShardStore : public Store {
   void shut_down() override { shard_.shutdown(); }
 
  private:
-  void read(const std::string& log, const Done& done) {
-    const std::optional<std::string> response = database_.read(log);
-    if (!response) return write(log, done);
+  void read(const std::string& batch, const Done& done) {
+    const auto response = database_->read(ShardDatabase::log_of(now(), batch));
+    if (!response) return write(batch, done);
     done(outcome_of(*response));
   }
 
-  void write(const std::string& log, Done done) {
-    mako_raft::Pending receipt = shard_.try_submit(0, log);
-    if (receipt.refusal() == MAKO_RAFT_QUEUE_FULL) {
-      after(shard_.watch_queue(0, log.size()),
-            [done = std::move(done)](const ShardResult&) { done({}); });
-    } else {
-      after(std::move(receipt),
-            [done = std::move(done)](const ShardResult& result) { done(outcome_of(result)); });
+  void write(std::string batch, Done done) {
+    writes_.emplace_back(std::move(batch), std::move(done));
+    if (writes_.size() == 1) submit_writes();
+  }
+
+  // Batches wait for a full queue in order, so that small ones cannot starve a large one.
+  void submit_writes() {
+    for (; !writes_.empty(); writes_.pop_front()) {
+      const std::string log = ShardDatabase::log_of(now(), writes_.front().first);
+      mako_raft::Pending receipt = shard_.try_submit(0, log);
+      if (receipt.refusal() == MAKO_RAFT_QUEUE_FULL) {
+        after(shard_.watch_queue(0, log.size()), [this](const ShardResult&) { submit_writes(); });
+        return;
+      }
+      after(std::move(receipt), [done = std::move(writes_.front().second)](
+                                    const ShardResult& result) { done(outcome_of(result)); });
     }
   }
 
@@ -119,8 +131,9 @@ class ShardStore : public Store {
   EventLoop& loop_;
   const std::string process_;
   std::function<void(Topology)> changed_;
-  ShardDatabase database_;
-  // Last, so that its callbacks end before the database is destroyed.
+  // At most one for each connection.
+  std::deque<std::pair<std::string, Done>> writes_;
+  const std::shared_ptr<ShardDatabase> database_ = std::make_shared<ShardDatabase>();
   mako_raft::Shard shard_;
 };
 

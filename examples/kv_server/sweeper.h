@@ -10,7 +10,7 @@
 namespace kv {
 
 // One cursor walks through all keys. While more than a tenth of them are overdue, the sweeper does
-// not pause, and scans at more and more other places too, so that it keeps up with the writers.
+// not pause, and doubles the number of ranges that it samples, to keep up with the writers.
 class Sweeper {
  public:
   Sweeper(EventLoop& loop, Store& store, const Topology& topology)

@@ -37,7 +37,8 @@ struct ShardState {
 };
 
 // Any thread may call the methods. Those that return a Pending report errors through it, and the
-// others throw ShardError. The destructor shuts the replica down.
+// others throw ShardError. The destructor shuts the replica down. A callback that is still running
+// after 10 s is left alone, so it should share the ownership of what it uses.
 class Shard {
  public:
   using Pairs = std::vector<std::pair<std::string, std::string>>;
