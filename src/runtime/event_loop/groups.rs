@@ -167,6 +167,9 @@ impl Groups {
                 InquiryEvent::Ended(..) if was_unreadable => was_unreadable = false,
                 InquiryEvent::Ended(peer, presence) => {
                     self.each(|group| group.replica_mut().inquiry_ended(peer, presence));
+                    if let Some(cause) = network.transport().mismatch(peer) {
+                        self.each(|group| group.replica_mut().mismatch_found(peer, cause));
+                    }
                 }
             }
         }

@@ -48,6 +48,7 @@ impl Voters {
                 answer.iter().flat_map(|it| &it.replica).any(|replica| replica.drained);
             entry.problem = exclusion(&entry.name, answer)
                 .or_else(|| super::load_problem((entry.name.clone(), answer.as_deref().ok()?)))
+                .or_else(|| unlinked(&entry.name, answer, leader))
                 .or(entry.problem.take())
                 .or_else(|| objection(&entry.name, answer, leader));
         }
@@ -177,6 +178,13 @@ fn exclusion(name: &str, answer: &Result<impl Answer, String>) -> Option<String>
     let role = answer.role()?;
     matches!(role, Role::Halted | Role::Replaced | Role::Removed | Role::Superseded)
         .then(|| format!("{name} has been {role}."))
+}
+
+/// The same for a new process that the leader refuses, or cannot reach.
+fn unlinked(name: &str, answer: &Result<impl Answer, String>, leader: &Report) -> Option<String> {
+    (answer.as_ref().ok()?.role()? == Role::Unformed && !leader.peer(name)?.connected).then(|| {
+        format!("{name} is running, but has no link to the leader. If this persists, follow its advice.")
+    })
 }
 
 /// What speaks against counting on a voter, judging by its own answer.

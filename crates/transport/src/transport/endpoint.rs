@@ -315,6 +315,11 @@ impl Transport {
         }
     }
 
+    /// How the configuration of `peer` differs, if the inquiry that has just ended has shown that.
+    pub fn mismatch(&self, peer: ProcessId) -> Option<&str> {
+        self.inquiries.mismatch(peer)
+    }
+
     /// Continues the inquiries in both directions. Call it after [`Transport::poll_io`].
     pub fn poll_inquiries(&mut self, introduction: &dyn Fn() -> Bytes) -> Vec<InquiryEvent> {
         self.inquiries.poll(&self.local.context(&self.peers, &self.links), introduction)

@@ -6,6 +6,7 @@ use crate::replica::lineage::{Kinship, Lineage};
 use crate::replica::membership::listing::{self, Listing};
 use crate::replica::membership::View;
 use crate::replica::output::Severity;
+use crate::types::introduction::Presence;
 
 pub const HALTED: &str = "halted: this lineage was bootstrapped by accident while an older shard \
     was running, and accepts no more logs. Its data is kept. To join the older shard, restart this \
@@ -63,6 +64,41 @@ pub fn unlisted(view: &View) -> Option<String> {
     })
 }
 
+/// Why this empty process has no link to peers that are running, if that is what holds it up.
+pub fn mismatch(bootstrap: &Bootstrap, view: &View) -> Option<String> {
+    let is_unlisted = view.config.start.is_unlisted;
+    // The files of an unlisted process are expected to differ.
+    let found =
+        view.contacts.mismatches().filter(|it| !is_unlisted || it.1 != Presence::OtherFiles);
+    let causes: Vec<String> = found.map(|(peer, _, cause)| format!("{peer} ({cause})")).collect();
+    if causes.is_empty() || listing::find(view).is_some() {
+        return None;
+    }
+    let text =
+        format!("cannot join running peers with another configuration: {}", causes.join(", "));
+    let table = view.registry.current().filter(|it| it.is_seed() && !is_unlisted);
+    Some(match (bootstrap.obstacle(view), table) {
+        (Obstacle::OtherShard(peer), _) => {
+            format!("{text}; {}", other_shard(peer, view))
+        }
+        (Obstacle::Admission | Obstacle::Survivor(_), _) => return None,
+        (Obstacle::Init | Obstacle::Table | Obstacle::Majority, _)
+            if bootstrap.has_majority(view) =>
+        {
+            return None;
+        }
+        (_, None) => text,
+        (_, Some(table)) => {
+            let members = table.members.iter().map(|it| format!("{} at {}", it.name, it.address));
+            format!(
+                "{text}. Correct the configurations, and restart. This process lists the members in \
+                 this order: {}",
+                Vec::from_iter(members).join(", ")
+            )
+        }
+    })
+}
+
 /// A member of a shard with other files or another name runs at the address of `peer`.
 pub fn other_shard(peer: ProcessId, view: &View) -> String {
     let advice = match view.config.start.is_named {
@@ -101,6 +137,9 @@ pub fn init_refusal(bootstrap: &Bootstrap, view: &View) -> Option<String> {
 
 /// What `mako-raft init` waits for.
 pub fn init_wait(bootstrap: &Bootstrap, view: &View) -> String {
+    if let Some(mismatch) = mismatch(bootstrap, view) {
+        return format!("other voters, but this process {mismatch}");
+    }
     match bootstrap.obstacle(view) {
         Obstacle::Unanswered(voter) => format!("an answer from {voter}"),
         Obstacle::AllVoters => "all voters to start".to_owned(),

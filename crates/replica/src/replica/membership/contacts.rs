@@ -21,6 +21,8 @@ struct Target {
     since: Time,
     pending_since: Option<Time>,
     result: Option<(Presence, Time)>,
+    /// Belongs to `result`: how its configuration differs, for the operator.
+    mismatch: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -37,7 +39,7 @@ impl Contacts {
         self.targets.retain(|process, _| wanted.contains(process));
         let mut due = Vec::new();
         for &process in wanted {
-            let new = Target { since: now, pending_since: None, result: None };
+            let new = Target { since: now, pending_since: None, result: None, mismatch: None };
             let target = self.targets.entry(process).or_insert(new);
             target.result.take_if(|(_, at)| now.millis_since(*at) >= RESULT_MS);
             let is_due = match (target.pending_since, target.result) {
@@ -56,7 +58,21 @@ impl Contacts {
     pub fn inquiry_ended(&mut self, process: ProcessId, presence: Presence, now: Time) {
         if let Some(target) = self.targets.get_mut(&process) {
             (target.pending_since, target.result) = (None, Some((presence, now)));
+            target.mismatch = None;
         }
+    }
+
+    pub fn set_mismatch(&mut self, process: ProcessId, cause: &str) {
+        if let Some(target) = self.targets.get_mut(&process) {
+            target.mismatch = Some(cause.to_owned());
+        }
+    }
+
+    /// The processes that recent inquiries have found with another configuration.
+    pub fn mismatches(&self) -> impl Iterator<Item = (ProcessId, Presence, &str)> {
+        self.targets
+            .iter()
+            .filter_map(|(&id, it)| Some((id, it.result?.0, it.mismatch.as_deref()?)))
     }
 
     /// The result of the last inquiry at `process`, if there is a recent one.

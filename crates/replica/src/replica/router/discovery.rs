@@ -57,6 +57,11 @@ impl Replica {
         self.contacts.inquiry_ended(peer, presence, self.now());
     }
 
+    /// That inquiry has found a process whose configuration rules out a link. This only changes advice.
+    pub fn mismatch_found(&mut self, peer: ProcessId, cause: &str) {
+        self.contacts.set_mismatch(peer, cause);
+    }
+
     /// The transport has refused a process that may have a lineage of this shard, and is no peer.
     pub fn stranger_dialled(&mut self, process: ProcessId) {
         // A lower id belongs to a removed process, and a higher one was given out by a later table.

@@ -77,9 +77,9 @@ pub fn explain(view: &View, what: WaitsFor, lasted_ms: u64) -> String {
         return explain_exclusion(view, exclusion).to_owned();
     }
     match (view.phase.bootstrap(), view.phase.node()) {
-        (Some(bootstrap), _) => {
-            notices::unlisted(&view.shard).unwrap_or_else(|| explain_bootstrap(view, bootstrap))
-        }
+        (Some(bootstrap), _) => notices::mismatch(bootstrap, &view.shard)
+            .or_else(|| notices::unlisted(&view.shard))
+            .unwrap_or_else(|| explain_bootstrap(view, bootstrap)),
         (_, Some(node)) => explain_member(view, what, node, lasted_ms),
         (None, None) => String::new(),
     }

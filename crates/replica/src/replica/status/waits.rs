@@ -110,7 +110,12 @@ impl WaitLog {
         // A process that is shutting down expects to lose its peers.
         let patience_ms = patience_ms(view, what).filter(|_| !view.shard.is_leaving);
         // The message then names a remedy, so it is not a repetition.
-        let subject = if may_have_lost_majority(view) { "lasting wait" } else { "wait" };
+        let is_empty = view.phase.bootstrap().is_some();
+        let subject = match () {
+            _ if may_have_lost_majority(view) => "lasting wait",
+            _ if is_empty && view.shard.contacts.mismatches().next().is_some() => "mismatch",
+            _ => "wait",
+        };
         let lasted_ms = patience_ms.and_then(|ms| self.due_warning(subject, ms, now));
         let warning = lasted_ms.map(|ms| (Severity::Warning, explain(view, what, ms)));
         ended.into_iter().chain(warning).collect()

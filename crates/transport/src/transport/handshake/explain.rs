@@ -4,7 +4,7 @@ use super::failure::{AuthenticationError, Failure};
 use super::greeting::{Greeting, Identity, Refusal, Refused, PROTOCOL_VERSION};
 use super::policy::Policy;
 use super::rules::{compare_files, unsupported_level};
-use crate::ids::{Files, Level, Levels};
+use crate::ids::{Files, Level, Levels, ProcessId};
 
 const OTHER_PROTOCOL: &str = "it does not use the mako-raft protocol";
 const TLS_REQUIRED: &str = "it does not use TLS, which is required here";
@@ -38,6 +38,25 @@ pub fn explain_failure(failure: &Failure, policy: &Policy) -> Option<String> {
         }
         Failure::RefusedByPeer(reason, theirs) => explain_refused(*reason, policy.identity, theirs),
     })
+}
+
+/// The mismatch with a process of the same shard name and another fingerprint.
+pub const OTHER_MEMBERS: &str =
+    "it lists the members in another order, or has other members, addresses or partitions";
+
+/// How the configuration of the process at the address of `peer` differs, if that is the failure.
+pub fn explain_mismatch(failure: &Failure, peer: ProcessId, policy: &Policy) -> Option<String> {
+    match failure {
+        Failure::RefusedByPeer(Refusal::Fingerprint, theirs) if theirs.sender != peer => {
+            let [its, ours] = [theirs.sender, peer].map(|it| u32::from(it.0) + 1);
+            Some(format!("it lists itself as member {its}, but is member {ours} here"))
+        }
+        Failure::RefusedByPeer(Refusal::Fingerprint, _) => Some(OTHER_MEMBERS.to_owned()),
+        Failure::RefusedByPeer(Refusal::Name | Refusal::Plaintext | Refusal::Certificate, _)
+        | Failure::OtherName(..)
+        | Failure::Unauthenticated(_) => explain_failure(failure, policy),
+        _ => None,
+    }
 }
 
 /// Explains that only one side supports the shard's `level`.
@@ -168,7 +187,7 @@ fn fingerprints(ours: Identity, theirs: &Greeting) -> String {
         "our topology has fingerprint {:016x}, theirs has {:016x}: the two processes were \
          started with different configuration files, or belong to different shards, or one runs \
          an earlier version with raft.grouping: partition (--raft-groups). Give both the same \
-         files; if this shard's files have changed, name the former ones in raft.moved_from. \
+         files, with the members in the same order; if this shard's files have changed, name the former ones in raft.moved_from. \
          After mako-raft member, start a new process with the output of mako-raft member list \
          --yaml",
         ours.fingerprint,

@@ -27,7 +27,7 @@ mod report;
 mod rules;
 
 pub(super) use driver::{Context, Handshake, LinkStates};
-pub(super) use explain::explain_failure;
+pub(super) use explain::{explain_failure, explain_mismatch, OTHER_MEMBERS};
 pub use explain::{explain_levels, explain_refused, explain_refusing};
 pub use failure::{AuthenticationError, Failure};
 pub use greeting::{

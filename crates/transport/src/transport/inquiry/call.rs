@@ -17,12 +17,12 @@ use crate::types::introduction::Presence;
 /// How a call ended.
 pub enum Outcome {
     Introduced(ProcessId, Bytes),
-    NotIntroduced(Presence),
+    Absent,
+    /// The handshake has failed.
+    Failed(Presence, Failure),
     /// The peer has no TLS, which is allowed here.
     NeedsPlaintext,
 }
-
-const ABSENT: Outcome = Outcome::NotIntroduced(Presence::Absent);
 
 enum Stage {
     Handshake,
@@ -68,7 +68,7 @@ impl Call {
         self.connection.wake();
         let outcome = self.advance(context, ours);
         let is_connecting = self.connection.stage() == handshake::Stage::Connecting;
-        outcome.or((is_connecting && self.is_overdue(context.now)).then_some(ABSENT))
+        outcome.or((is_connecting && self.is_overdue(context.now)).then_some(Outcome::Absent))
     }
 
     pub fn is_overdue(&self, now: Time) -> bool {
@@ -81,11 +81,16 @@ impl Call {
                 Stage::Handshake => match self.connection.advance(context)? {
                     Ok(Established::Inquiry(from)) => Stage::Established(from),
                     Err(Failure::NeedsPlaintext) => return Some(Outcome::NeedsPlaintext),
-                    Err(Failure::RefusedByPeer(_, answer) | Failure::OtherName(_, answer)) => {
-                        let presence = presence_after_refusal(&answer, context.policy.identity);
-                        return Some(Outcome::NotIntroduced(presence));
+                    Err(failure) => {
+                        let presence = match &failure {
+                            Failure::RefusedByPeer(_, answer) | Failure::OtherName(_, answer) => {
+                                presence_after_refusal(answer, context.policy.identity)
+                            }
+                            _ => Presence::Absent,
+                        };
+                        return Some(Outcome::Failed(presence, failure));
                     }
-                    _ => return Some(ABSENT),
+                    Ok(_) => return Some(Outcome::Absent),
                 },
                 Stage::Established(from) => {
                     self.connection.restart_timer(context.now);
@@ -93,7 +98,9 @@ impl Call {
                 }
                 Stage::Exchange(from, exchange) => {
                     let theirs = exchange.step(self.connection.channel_mut()).transpose()?;
-                    return Some(theirs.map_or(ABSENT, |body| Outcome::Introduced(*from, body)));
+                    return Some(
+                        theirs.map_or(Outcome::Absent, |body| Outcome::Introduced(*from, body)),
+                    );
                 }
             };
         }

@@ -39,6 +39,10 @@ impl Inquiries {
         self.outgoing.get(&peer).is_some_and(Outgoing::needs_addresses)
     }
 
+    pub fn mismatch(&self, peer: ProcessId) -> Option<&str> {
+        self.outgoing.get(&peer)?.mismatch()
+    }
+
     /// Dials the inquiries whose peers have been looked up.
     pub fn tick(&mut self, context: &Context) {
         for (&id, inquiry) in self.outgoing.iter_mut().filter(|(_, it)| it.needs_addresses()) {

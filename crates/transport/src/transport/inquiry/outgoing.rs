@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::call::{Call, Outcome};
 use crate::ids::{ProcessId, Time};
-use crate::transport::handshake::{Context, ANYONE};
+use crate::transport::handshake::{explain_mismatch, Context, ANYONE, OTHER_MEMBERS};
 use crate::types::introduction::Presence;
 
 /// The result of an inquiry.
@@ -41,6 +41,7 @@ pub struct Outgoing {
     dialled_at: Time,
     /// The highest result of the calls that have ended.
     presence: Presence,
+    mismatch: Option<String>,
     was_silent: bool,
     /// If the last inquiry was closed after a silence, how long that took. The same silence in
     /// this one then means a slow proxy again.
@@ -55,6 +56,7 @@ impl Outgoing {
             calls: Vec::new(),
             dialled_at: Time(0),
             presence: Presence::Absent,
+            mismatch: None,
             was_silent: false,
             proxy_ms: None,
         }
@@ -62,6 +64,10 @@ impl Outgoing {
 
     pub fn begin(&mut self) {
         self.stage = if self.calls.is_empty() { Stage::NeedsAddresses } else { Stage::Asking };
+    }
+
+    pub fn mismatch(&self) -> Option<&str> {
+        self.mismatch.as_deref()
     }
 
     pub fn needs_addresses(&self) -> bool {
@@ -97,8 +103,14 @@ impl Outgoing {
                         .map(|it| *call = it)
                         .is_ok();
                 }
-                Some(Outcome::NotIntroduced(found)) => self.presence = found.max(self.presence),
+                Some(Outcome::Absent) => {}
+                Some(Outcome::Failed(found, failure)) => {
+                    self.presence = found.max(self.presence);
+                    let mismatch = explain_mismatch(&failure, self.peer, context.policy);
+                    self.mismatch = mismatch.or(self.mismatch.take());
+                }
                 Some(Outcome::Introduced(ANYONE, body)) => {
+                    self.mismatch = Some(OTHER_MEMBERS.to_owned());
                     events.push(InquiryEvent::Introduced(self.peer, body));
                     self.presence = self.presence.max(Presence::OtherFiles);
                 }
