@@ -36,6 +36,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Shard {{ $labels.shard }} cannot count on {{ $labels.process }}; run mako-raft status"
+      # The delay leaves time for the restore of a shard in memory, and for a move to data directories.
+      - alert: MakoRaftVoterInMemory
+        expr: group by (shard, process) (mako_raft_voter_in_memory)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.process }} of shard {{ $labels.shard }} votes without a data directory; a power cut loses its logs"
       # This compares scrapes, so it works even if the two sides cannot reach each other.
       - alert: MakoRaftShardSplit
         expr: >-

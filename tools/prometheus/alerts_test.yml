@@ -416,3 +416,17 @@ tests:
           - exp_labels: {severity: warning, shard: c}
             exp_annotations:
               summary: "No replica of shard c has known of a backup for two days"
+
+  - name: a voter without a data directory alerts once, unless that ends soon
+    interval: 1m
+    input_series:
+      - {series: 'mako_raft_voter_in_memory{shard="a",instance="a1",process="p2"}', values: 1x20}
+      - {series: 'mako_raft_voter_in_memory{shard="a",instance="a2",process="p2"}', values: 1x20}
+      - {series: 'mako_raft_voter_in_memory{shard="b",instance="b1",process="p1"}', values: _x10 1x10}
+    alert_rule_test:
+      - eval_time: 17m
+        alertname: MakoRaftVoterInMemory
+        exp_alerts:
+          - exp_labels: {severity: warning, shard: a, process: p2}
+            exp_annotations:
+              summary: "p2 of shard a votes without a data directory; a power cut loses its logs"

@@ -38,6 +38,7 @@ pub struct Group {
     driver: Driver,
     around: Surroundings,
     watch: Watch,
+    has_logged_missing_disk: bool,
 }
 
 impl Group {
@@ -65,7 +66,13 @@ impl Group {
         };
         // The first turn decides whether the snapshot on disk is loaded, which depends on the host.
         around.poll_host(&mut replica);
-        Self { replica, driver: Driver::default(), around, watch: Watch::default() }
+        Self {
+            replica,
+            driver: Driver::default(),
+            around,
+            watch: Watch::default(),
+            has_logged_missing_disk: false,
+        }
     }
 
     pub fn id(&self) -> GroupId {
@@ -175,6 +182,17 @@ impl Group {
         }
         for line in lines {
             line.log();
+        }
+    }
+
+    pub(super) fn log_missing_disk(&mut self) {
+        if !self.has_logged_missing_disk && self.replica.lacks_disk() {
+            self.has_logged_missing_disk = true;
+            log::warn!(
+                "this process votes without a data directory, although another voter has one, so a \
+                 power cut loses the logs that it has acknowledged. If the shard should be durable, \
+                 restart it with raft.data_dir"
+            );
         }
     }
 

@@ -8,6 +8,7 @@
 mod assessment;
 mod check;
 mod cluster;
+mod durability;
 mod network;
 mod replica;
 mod snapshot;
@@ -35,6 +36,7 @@ pub use crate::types::tls::TlsMode;
 pub use assessment::{Assessment, MissingLink, Stall, Voter, VoterProblem};
 pub use check::{Checks, Compared, Comparison};
 pub use cluster::ClusterReport;
+pub use durability::MixedDurability;
 pub use network::{Link, LinkError, Network, Peer, Tls};
 pub use replica::{
     Avoided, Completeness, Contradiction, DiskLeft, HostFormat, Lineage, Partition, Replica,
@@ -115,6 +117,9 @@ pub struct Report {
     /// Present if the shard belongs to a cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterReport>,
+    /// Present if some voters have a data directory and others do not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mixed_durability: Option<MixedDurability>,
 }
 
 impl Report {

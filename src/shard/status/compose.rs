@@ -74,6 +74,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         last_backup_age_seconds: None,
         published: BTreeMap::new(),
         control_socket_error: None,
+        mixed_durability: sample.mixed_durability(),
         checks: status.and_then(|status| status.check).map(Checks::of),
         cluster: status
             .and_then(|status| status.cluster.as_ref())

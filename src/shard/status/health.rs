@@ -114,6 +114,7 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
         problems.extend(links.map(|it| format!("{}.", missing_link(it, sample.topology))));
         problems.extend(snapshot::compose::problems(status, |process| sample.name(process)));
     }
+    problems.extend(sample.mixed_durability().map(|it| it.explanation));
     problems.extend(disk(sample));
     problems.extend(certificates(sample));
     problems

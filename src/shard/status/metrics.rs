@@ -86,6 +86,12 @@ pub(super) fn page(report: &Report, sample: &Sample<'_>, settings: &Settings) ->
     identity(&mut metrics, report);
     of_replica(&mut metrics, report, sample);
     disk(&mut metrics, sample, settings);
+    let in_memory = report.mixed_durability.iter().flat_map(|it| &it.in_memory);
+    metrics.labelled(
+        "voter_in_memory",
+        "1 for each voter without a data directory, if another voter has one.",
+        in_memory.map(|name| (format!("process=\"{}\"", label(name)), 1)),
+    );
     let traffic = report.network.as_ref();
     metrics.one(
         "network_received_bytes_total",

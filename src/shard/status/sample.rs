@@ -5,7 +5,7 @@ use crate::ids::{GroupId, ProcessId};
 use crate::replica::output::{PeerView, Status};
 use crate::replica::Replica;
 use crate::runtime::{self, LoopReport, NoAnswer, Runtime};
-use crate::shard::report::{DiskLeft, Partition};
+use crate::shard::report::{DiskLeft, MixedDurability, Partition};
 use crate::transport::TransportCounters;
 use crate::types::histogram::Durations;
 use crate::types::link::LinkError;
@@ -148,6 +148,13 @@ impl<'a> Sample<'a> {
     /// `None` until the process belongs to a shard.
     pub fn has_complete_database(&self) -> Option<bool> {
         self.partitions.first()?.has_complete_database
+    }
+
+    pub fn mixed_durability(&self) -> Option<MixedDurability> {
+        let voters = self.replica().ok()?.voters_on_disk.iter();
+        MixedDurability::of(&Vec::from_iter(
+            voters.map(|&(it, has_disk)| (self.name(it), has_disk)),
+        ))
     }
 
     /// The status of a running replica, or the reason why it does not run.

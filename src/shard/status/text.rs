@@ -38,6 +38,7 @@ pub fn report(runtime: &Runtime, topology: &Topology) -> String {
     for group in groups {
         lines.extend(snapshot::text::lines(&group.status, |process| sample.name(process)));
     }
+    lines.extend(sample.mixed_durability().map(|it| format!("durability: {}", it.explanation)));
     lines.push(format!("messages: dropped {}", dropped_messages()));
     lines.push(String::new());
     lines.join("\n")

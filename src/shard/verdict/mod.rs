@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Deref;
 
-use super::report::{Completeness, DatabaseState, Report, Role};
+use super::report::{Completeness, DatabaseState, MixedDurability, Report, Role};
 pub use histories::Fork;
 pub use links::unrenewable_links;
 pub use voters::Voters;
@@ -182,6 +182,24 @@ fn cluster_problem((name, answer): (String, &Report)) -> Option<String> {
 fn with_rejected_tls_files(answers: &Answers<'_, impl Answer>) -> Vec<String> {
     let has_error = |it: &Report| it.tls.as_ref().is_some_and(|tls| tls.reload_error.is_some());
     reached(answers).filter(|(_, answer)| has_error(answer)).map(|(name, _)| name).collect()
+}
+
+/// The warning if only some voters have a data directory. It does not change the exit status, because
+/// the restore of a shard in memory passes through that state.
+pub fn mixed_durability(answers: &Answers<'_, impl Answer>) -> Option<String> {
+    let member = || reached(answers).map(|(_, it)| it).find(|it| it.lineage().is_some());
+    let report = leader(answers).or_else(member)?;
+    // A voter's own answer also covers earlier releases, which do not tell their peers.
+    let has_disk = |name: &String| {
+        let own =
+            reached(answers).find(|(it, _)| it == name).and_then(|(_, it)| it.replica.as_ref());
+        own.map(|it| it.disk_left.is_some()).or_else(|| {
+            let MixedDurability { on_disk, in_memory, .. } = report.mixed_durability.as_ref()?;
+            on_disk.contains(name).then_some(true).or(in_memory.contains(name).then_some(false))
+        })
+    };
+    let voters = report.replica.as_ref()?.voters.iter().map(|it| (it.as_str(), has_disk(it)));
+    MixedDurability::of(&Vec::from_iter(voters)).map(|it| printable(&it.explanation))
 }
 
 /// A difference that some replica reports, unless another already knows that it is resolved.

@@ -210,6 +210,7 @@ fn assert_has_all_that_is_queried(metrics: &str) {
         "mako_raft_commit_stall_cause",
         "mako_raft_databases_differ",
         "mako_raft_voter_shortfall",
+        "mako_raft_voter_in_memory",
         "mako_raft_link_missing",
         "mako_raft_watermark",
         "mako_raft_watermark_wait_seconds",

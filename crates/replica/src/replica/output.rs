@@ -455,6 +455,8 @@ pub struct Status {
     pub avoided: Vec<(ProcessId, u64)>,
     /// With a data directory: whether that alone rebuilds the database.
     pub is_recoverable: Option<bool>,
+    /// See [`super::Replica::voters_on_disk`].
+    pub voters_on_disk: Vec<(ProcessId, Option<bool>)>,
     /// The host's database on its way.
     pub transfer: StateTransfer,
     /// The state of the host's database, and this replica's snapshots.

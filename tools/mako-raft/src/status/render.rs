@@ -6,7 +6,7 @@ use mako_raft::helper::status::assessment::tolerance_sentence;
 use mako_raft::helper::status::{human_age, human_size};
 use mako_raft::shard::report::{ClusterReport, DatabaseState, Report, Role, TlsMode};
 use mako_raft::shard::verdict::{
-    accepts, difference, leader, printable, reached, split, voters, word,
+    accepts, difference, leader, mixed_durability, printable, reached, split, voters, word,
 };
 use serde_json::json;
 
@@ -69,6 +69,7 @@ pub fn notes(answers: &Answers<'_>) -> String {
     let mut text = difference(answers).map_or_else(String::new, |problem| problem + "\n");
     text.extend(last_executor(answers));
     text.extend(refusals(answers).map(|it| format!("Warning: {it}.\n")));
+    text.extend(mixed_durability(answers).map(|it| format!("Warning: {it}\n")));
     if let Some(note) = leader(answers).and_then(|it| it.host_format.as_ref()?.note.as_ref()) {
         text += &format!("{}.\n", printable(note));
     }

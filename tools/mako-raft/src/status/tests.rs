@@ -261,3 +261,16 @@ fn a_replica_with_rejected_tls_files_is_not_healthy_and_must_not_be_stopped() {
     }
     can_stop(&answers, "p1").unwrap();
 }
+
+#[test]
+fn a_voter_of_an_earlier_release_without_a_data_directory_is_named() {
+    let mut answers = shard();
+    answer(&mut answers, 0)["replica"]["voters"] = json!(NAMES);
+    assert!(!described(&answers).contains("data directory"));
+    for at in [0, 1] {
+        answer(&mut answers, at)["replica"]["disk_left"] = json!({});
+    }
+    health(&answers).unwrap();
+    let notes = super::render::notes(&parsed(&answers));
+    assert!(notes.contains("Warning: p2 votes without a data directory"), "{notes}");
+}

@@ -1,6 +1,7 @@
 //! Routes the observations of this replica's disk, callbacks and links to the monitors in `timing/`.
 
 use super::Replica;
+use crate::ids::ProcessId;
 use crate::replica::node::Node;
 use crate::replica::output::Severity;
 use crate::types::assessment::Health;
@@ -14,6 +15,25 @@ impl Replica {
     /// Reports whether the background verification has found damage in the log on disk.
     pub fn set_log_damaged(&mut self, is_damaged: bool) {
         self.compactor.set_log_damaged(is_damaged);
+    }
+
+    /// Whether each voter has a data directory. That is known only of connected ones from level 10 on.
+    pub fn voters_on_disk(&self) -> Vec<(ProcessId, Option<bool>)> {
+        let Some(node) = self.node() else { return Vec::new() };
+        let has_disk = |voter| match voter == self.config.me {
+            true => Some(self.config.durable),
+            false => Some(self.peers.get(voter)?.observations()?.has_disk),
+        };
+        let voters = node.members().processes(&node.log().conf_state().voters);
+        voters.into_iter().map(|voter| (voter, has_disk(voter))).collect()
+    }
+
+    /// This replica votes without a data directory, while a connected voter has one.
+    pub fn lacks_disk(&self) -> bool {
+        let mut voters = self.peers.connected().filter(|(it, _)| self.config.voters.contains(it));
+        !self.config.durable
+            && self.node().is_some_and(Node::is_voter)
+            && voters.any(|(_, peer)| peer.observations().is_some_and(|it| it.has_disk))
     }
 
     /// What this replica reports about itself.

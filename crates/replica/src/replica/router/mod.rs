@@ -253,6 +253,7 @@ impl Replica {
             check: self.check_status(),
             host_format: self.host_format(),
             cluster,
+            voters_on_disk: self.voters_on_disk(),
             own_shortfall: self.own_shortfall(),
             leader_accepts_logs: self.leader_accepts_logs(),
             is_announced: self.host.is_announced(),
