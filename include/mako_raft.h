@@ -1528,9 +1528,13 @@ bool mako_raft_shard_is_leader(const struct mako_raft_shard *shard);
 mako_raft_status mako_raft_shard_status(const struct mako_raft_shard *shard,
                                         char **json);
 
-// Stores the member table as YAML. A process that has been added or moved starts with this text
-// as its file. Free it with mako_raft_text_free.
-mako_raft_status mako_raft_shard_members(const struct mako_raft_shard *shard, char **yaml);
+// Stores the file for a process that has been added or moved, as YAML. It has the members, and the
+// shard's name and other shared settings as defaults. Free it with mako_raft_text_free.
+//
+// If this replica has raft.data_dir, raft.tls or raft.cluster, that process needs its own: append a
+// `raft` section, pass a second file, or set MAKO_RAFT_*. Its start names those that it lacks.
+mako_raft_status mako_raft_shard_members(const struct mako_raft_shard *shard,
+                                         char **yaml);
 
 // Frees the text of mako_raft_shard_status, mako_raft_shard_members or mako_raft_shard_check. Null is
 // ignored.

@@ -481,8 +481,15 @@ impl Shard {
         )
     }
 
-    /// The newest member table that this replica knows. To start a process that has been added or
-    /// moved, give the table to [`crate::config::Builder::members`].
+    /// The configuration for a process that has been added or moved: the members, the shard's name and
+    /// its other shared settings, and what the process must set itself, such as a data directory.
+    /// Give it to [`crate::config::Builder::members_yaml`], or use it as a file.
+    pub fn members_yaml(&self) -> String {
+        let defaults = crate::config::joining::render(&self.instance.configuration());
+        crate::config::members::render(&self.members()) + &defaults
+    }
+
+    /// The newest member table that this replica knows.
     pub fn members(&self) -> Arc<MemberTable> {
         self.instance.members()
     }

@@ -78,6 +78,9 @@ impl Prepared {
     fn of_member(live: Arc<LiveConfiguration>) -> Result<Self, Error> {
         let prepared = Self::load(live)?;
         let _scope = prepared.live.names().enter();
+        if let Some(warning) = certificates::plaintext_warning(&prepared.live.get()) {
+            log::warn!("{warning}");
+        }
         describe(&prepared.live.get(), &prepared.config);
         Ok(prepared)
     }
@@ -86,7 +89,6 @@ impl Prepared {
         let (_scope, configuration) = (live.names().enter(), live.get());
         let tls =
             certificates::load(&configuration).map_err(|it| Error::Invalid(it.to_string()))?;
-        certificates::plaintext_warning(&configuration).iter().for_each(|it| log::warn!("{it}"));
         let members = MembersConfig { table: live.table(), observer: live.clone() };
         let mut config = RuntimeConfig {
             tls,

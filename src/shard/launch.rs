@@ -68,6 +68,7 @@ impl Launch {
         if_unlisted: IfUnlisted,
     ) -> Result<(Self, Unstarted), Error> {
         if configuration.is_unlisted() && if_unlisted == IfUnlisted::SearchInBackground {
+            super::search::check_requirements(&configuration)?;
             return Self::bind_stand_in(configuration, host);
         }
         Self::bind_replica(super::search::prepare(configuration)?, host)
@@ -194,6 +195,11 @@ impl Launch {
     /// Never the table of the stand-in, in which this process has an invented address.
     pub fn members(&self) -> Arc<MemberTable> {
         self.unlisted().map_or_else(|| self.live.table(), |it| it.topology.member_table())
+    }
+
+    /// Never that of the stand-in either.
+    pub fn configuration(&self) -> Arc<Configuration> {
+        self.unlisted().map_or_else(|| self.live.get(), Arc::clone)
     }
 
     fn unlisted(&self) -> Option<&Arc<Configuration>> {

@@ -20,6 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// This blocks while the process is missing from both the files and the member table.
 pub(crate) fn prepare(configuration: Configuration) -> Result<Prepared, Error> {
+    check_requirements(&configuration)?;
     if !configuration.is_unlisted() {
         return Prepared::of_listed(configuration);
     }
@@ -28,6 +29,14 @@ pub(crate) fn prepare(configuration: Configuration) -> Result<Prepared, Error> {
     let found = search.wait(|| false);
     search.stand_in.end()?;
     Prepared::of_listed(found?)
+}
+
+/// Fails if the file that a member has written requires a setting that this process lacks.
+pub(super) fn check_requirements(configuration: &Configuration) -> Result<(), Error> {
+    if let Some(warning) = crate::config::joining::check(configuration)? {
+        log::warn!("{warning}");
+    }
+    Ok(())
 }
 
 /// The owner starts and ends the stand-in.

@@ -29,15 +29,18 @@ pub unsafe extern "C" fn mako_raft_shard_status(
     unsafe { store_text(shard, json, Shard::status_json) }
 }
 
-/// Stores the member table as YAML. A process that has been added or moved starts with this text
-/// as its file. Free it with mako_raft_text_free.
+/// Stores the file for a process that has been added or moved, as YAML. It has the members, and the
+/// shard's name and other shared settings as defaults. Free it with mako_raft_text_free.
+///
+/// If this replica has raft.data_dir, raft.tls or raft.cluster, that process needs its own: append a
+/// `raft` section, pass a second file, or set MAKO_RAFT_*. Its start names those that it lacks.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_shard_members(
     shard: *const mako_raft_shard,
     yaml: *mut *mut c_char,
 ) -> mako_raft_status {
     // SAFETY: the caller gives a live handle and a variable.
-    unsafe { store_text(shard, yaml, |shard| members::render(&shard.members())) }
+    unsafe { store_text(shard, yaml, Shard::members_yaml) }
 }
 
 /// # Safety

@@ -103,6 +103,9 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
     text += &certificate_check::run(configuration, only)?;
     let mut conflicts = conflicts(configuration);
     conflicts.extend(ignored_section(configuration));
+    // The process may still get these from its arguments or its environment.
+    conflicts
+        .extend(config::joining::check(configuration).unwrap_or_else(|it| Some(it.to_string())));
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let mistyped: Vec<String> = config::mistyped_variables(variables).collect();
     let warnings = [&configuration.warnings, &mistyped, &conflicts, &replicas.shared_hosts()];

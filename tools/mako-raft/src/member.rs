@@ -7,14 +7,14 @@ use std::{fs, io};
 
 use mako_raft::config::members::{self, MemberChange, MemberRecord, MemberTable};
 use mako_raft::shard::commands::membership;
-use mako_raft::shard::report::{Replica, Report};
+use mako_raft::shard::report::{Replica, Report, TlsMode};
 use mako_raft::types::members::{MemberRequest, Verdict};
 
 use crate::arguments::{ChangeOptions, Member, MemberList};
 use crate::replicas::{best_status, Replicas};
 use crate::reported::has_snapshots_and_members;
 use crate::status::printable;
-use crate::{ask, complain, table, Unfinished};
+use crate::{ask, complain, shard_source, table, Unfinished};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -32,11 +32,12 @@ fn list(arguments: &MemberList) -> Result<String, Unfinished> {
     let status =
         best_status(&replicas).map_err(|why| format!("The members are unknown, because {why}."))?;
     let table = current_table(&replicas, &status);
+    let defaults = shard_source::defaults(&arguments.shard.files, &replicas.configuration)?;
     if let Some(path) = &arguments.output {
-        return Ok(write_file(replicas.files(), &table, path)?);
+        return Ok(write_file(replicas.files(), &table, &defaults, path)?);
     }
     if arguments.yaml {
-        return Ok(yaml(replicas.files(), &table)?.text);
+        return Ok(yaml(replicas.files(), &table, &defaults)?.text);
     }
     if let Some(warning) = replicas.updated_by(&status).stale_files() {
         complain(&format!("warning: {warning}"));
@@ -97,6 +98,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         let rewritten = members::rewrite(files, &written).map_err(|error| error.to_string())?;
         output_target(files, &rewritten, path)?;
     }
+    let defaults = shard_source::defaults(&options.shard.files, &replicas.configuration)?;
     let request = MemberRequest { id: RandomState::new().hash_one(()), change };
     let (path, deadline) = (membership::path(&request), Instant::now() + options.timeout);
     let change = printable(&request.change.to_string());
@@ -120,7 +122,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
     let after = ask::status_over(&socket)?;
     let table = current_table(&replicas, &after);
     let file = options.output.as_deref().map_or_else(
-        || match (&request.change, replicas.is_named()) {
+        || match (&request.change, replicas.is_named() && replicas.origin().is_none()) {
             (MemberChange::Add(..), true) => {
                 "any of the shard's files, unless it is waiting already".to_owned()
             }
@@ -129,13 +131,11 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         |path| path.display().to_string(),
     );
     let mut text = report(&request.change, &former, &table, &file, &after);
-    if replicas.origin().is_some()
-        && !replicas.is_named()
-        && !matches!(request.change, MemberChange::Remove(_))
-    {
-        text +=
-            "A program that uses the Builder must pass the member table to Builder::members. An \
-                 edited list of members would describe another shard.\n";
+    if let Some(member) = table.named(request.change.name()).filter(|it| !it.is_leaving) {
+        text.extend(needs(member, &after));
+        if replicas.origin().is_some() {
+            text += "A program that uses the Builder passes that text to Builder::members_yaml.\n";
+        }
     }
     let voters = table.staying().filter(|member| member.is_voter()).count();
     if voters % 2 == 0 && !matches!(request.change, MemberChange::Update(..)) {
@@ -146,7 +146,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
     }
     if let Some(path) = &options.output {
         let failed = |why| format!("{text}The change was made, but {why}");
-        text += &write_file(replicas.files(), &table, path).map_err(failed)?;
+        text += &write_file(replicas.files(), &table, &defaults, path).map_err(failed)?;
     }
     Ok(text)
 }
@@ -190,8 +190,26 @@ fn report(
     printable(&text) + "\n"
 }
 
-fn yaml(files: &[String], table: &MemberTable) -> Result<members::Rewritten, String> {
-    let rewritten = members::rewrite(files, table).map_err(|error| error.to_string())?;
+/// What no file can supply, judging by the member with this status.
+fn needs(member: &MemberRecord, status: &Report) -> Option<String> {
+    let has_disk = status.replica.as_ref().is_some_and(|it| it.disk_left.is_some());
+    let has_tls = status.tls.as_ref().is_some_and(|it| it.mode != TlsMode::Off);
+    let needs = [
+        (has_disk && member.is_voter(), "a data directory of its own (raft.data_dir or -r)"),
+        (has_tls, "a certificate (raft.tls)"),
+        (status.cluster.is_some(), "the cluster file (raft.cluster)"),
+    ];
+    let needs: Vec<&str> = needs.iter().filter(|it| it.0).map(|it| it.1).collect();
+    (!needs.is_empty()).then(|| format!("It needs {}.\n", needs.join(" and ")))
+}
+
+fn yaml(
+    files: &[String],
+    table: &MemberTable,
+    defaults: &str,
+) -> Result<members::Rewritten, String> {
+    let mut rewritten = members::rewrite(files, table).map_err(|error| error.to_string())?;
+    rewritten.text += defaults;
     for section in &rewritten.omitted {
         complain(&printable(&format!(
             "warning: copy the section {section} into the new file by hand"
@@ -217,8 +235,13 @@ fn output_target(
 }
 
 /// Replaces `path` in one step, since it may be one of the shard's files.
-fn write_file(files: &[String], table: &MemberTable, path: &Path) -> Result<String, String> {
-    let rewritten = yaml(files, table)?;
+fn write_file(
+    files: &[String],
+    table: &MemberTable,
+    defaults: &str,
+    path: &Path,
+) -> Result<String, String> {
+    let rewritten = yaml(files, table, defaults)?;
     let target = output_target(files, &rewritten, path)?;
     let is_target = |file: &String| fs::canonicalize(file).is_ok_and(|file| file == target);
     let temporary = target.with_extension(format!("new-{}", std::process::id()));

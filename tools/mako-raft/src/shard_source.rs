@@ -6,7 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use mako_raft::config::cluster::ClusterFile;
-use mako_raft::config::{self, description, Configuration};
+use mako_raft::config::members::MemberTable;
+use mako_raft::config::{self, description, joining, Configuration};
 use mako_raft::helper::status::control_socket;
 
 use crate::Unfinished;
@@ -49,6 +50,19 @@ pub fn load(paths: &[String]) -> Result<Configuration, Unfinished> {
         files => config::load_shard(files, &|name| std::env::var_os(name)),
     };
     loaded.map_err(|error| Unfinished::Arguments(error.to_string()))
+}
+
+/// The settings that a replica passes on to a new member. Files have their own, which are copied.
+pub fn defaults(paths: &[String], loaded: &Configuration) -> Result<String, String> {
+    let description = match paths {
+        [path] if Path::new(path).is_dir() => {
+            std::fs::read_to_string(Path::new(path).join(MemberTable::DESCRIPTION_FILE_NAME))
+                .map_err(|why| format!("{path}: {why}"))?
+        }
+        [path] if is_replica(path) => fetch(path).map_err(|why| format!("{path}: {why}"))?,
+        _ => return Ok(String::new()),
+    };
+    Ok(joining::in_description(&description).map_or_else(|| joining::render(loaded), str::to_owned))
 }
 
 /// This is the only request that names no replica, because it finds out which one is there.

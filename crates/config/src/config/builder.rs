@@ -15,8 +15,8 @@ pub(super) const SOURCE: &str = "Builder";
 
 /// Builds the [`Configuration`] of one replica. The variables `MAKO_RAFT_*` do not apply to it.
 ///
-/// Every replica of a shard must be given the same members, in the same order, and the same number
-/// of partitions.
+/// The replicas that create a shard must be given the same members, in the same order, and the same
+/// number of partitions. A later member uses [`Builder::members_yaml`].
 ///
 /// # Example
 ///
@@ -62,9 +62,18 @@ impl Builder {
         self
     }
 
-    /// Takes the members and the partitions from the table of a running shard instead.
+    /// Takes the members and the partitions from the table of a running shard instead. The table has
+    /// no settings, so prefer [`Builder::members_yaml`].
     pub fn members(self, table: &MemberTable) -> Self {
         Self { table: Some(members::render(table)), ..self }
+    }
+
+    /// Joins a running shard, with the text of `Shard::members_yaml` or of `mako-raft member add -o`
+    /// for a shard without files. It supplies the members, the partitions, the shard's name and the
+    /// defaults of other shared settings. [`Builder::build`] then fails if this replica lacks a data
+    /// directory, certificates or a cluster file although the members have them.
+    pub fn members_yaml(self, yaml: &str) -> Self {
+        Self { table: Some(format!("{}\n", yaml.trim_end())), ..self }
     }
 
     /// The number of independent, ordered streams of logs.
@@ -135,9 +144,11 @@ impl Builder {
         // The default directory for the member table still comes from the environment.
         let environment =
             |name: &str| std::env::var_os(name).filter(|_| !name.starts_with("MAKO_RAFT_"));
-        let sections = Sections::of_text(SOURCE, &text);
-        let built =
-            sections.and_then(|it| super::configure(arguments, it, Some(&self.me), &environment));
+        let sections = || Sections::of_text(SOURCE, &text);
+        let built = sections().and_then(|it| {
+            let built = super::configure(arguments, it, Some(&self.me), &environment)?;
+            super::joining::check_requirements(&sections()?, &built).map(|()| built)
+        });
         built.map_err(|error| match error.place {
             Place::File { ref file, .. } if file != SOURCE => error,
             _ => ConfigError { place: Place::whole(SOURCE), ..error },

@@ -3,7 +3,7 @@
 //! A description has the members, the name of the replica, and the settings by which the command
 //! reaches it. Every replica serves one at its control socket. A replica that was configured in code
 //! also writes one into its data directory at each start. Later changes of the members reach the
-//! command through the member table beside it.
+//! command through the member table beside it. It ends with the settings for a new member.
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
@@ -58,7 +58,7 @@ pub fn render(configuration: &Configuration) -> String {
             let _ = writeln!(text, "  {key}: {}", quote(&value));
         }
     }
-    text
+    text + &super::joining::render(configuration)
 }
 
 /// The command has another working directory than the replica.

@@ -12,6 +12,8 @@ mod error;
 mod fingerprint;
 mod former;
 mod host;
+#[doc(hidden)]
+pub mod joining;
 pub mod members;
 mod misplaced;
 mod mode;
@@ -159,6 +161,7 @@ fn configure(
     me: Option<&str>,
     environment: &dyn Fn(&str) -> Option<OsString>,
 ) -> Result<Configuration, ConfigError> {
+    joining::inherit(&mut sections, environment);
     let mut warnings = std::mem::take(&mut sections.warnings);
     // The files of a named shard need not list the process. It then finds itself in the member table.
     let is_named = sections.raft.contains_key("shard_name") || environment("MAKO_RAFT_SHARD_NAME").is_some();

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use crate::sys::descriptors;
 use super::error::quoted;
+use super::joining;
 use super::misplaced;
 use super::nearest::nearest;
 use super::text;
@@ -17,7 +18,7 @@ use super::{ConfigError, Place};
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Top-level sections that this library reads.
-pub(super) const READ: [&str; 6] = ["site", "process", "host", "mode", "raft", "membership"];
+pub(super) const READ: [&str; 7] = ["site", "process", "host", "mode", "raft", "membership", joining::SECTION];
 /// Top-level sections of Mako's that mean nothing here.
 const IGNORED: [&str; 7] =
     ["bench", "schema", "sharding", "client", "failover", "n_concurrent", "n_parallel_dispatch"];
@@ -62,6 +63,7 @@ pub(super) struct Sections {
     pub(super) host: Table,
     pub(super) mode: Table,
     pub(super) raft: Table,
+    pub(super) raft_defaults: Table,
     pub(super) membership: Table,
     /// What is odd and ignored.
     pub(super) warnings: Vec<String>,
@@ -95,6 +97,7 @@ impl Sections {
                 "host" => merge(&mut self.host, &file, &entry)?,
                 "mode" => merge(&mut self.mode, &file, &entry)?,
                 "raft" => merge(&mut self.raft, &file, &entry)?,
+                joining::SECTION => merge(&mut self.raft_defaults, &file, &entry)?,
                 "membership" => merge(&mut self.membership, &file, &entry)?,
                 // Ignoring it would leave the shard in plaintext.
                 "tls" => return Err(ConfigError::new(Place::line(&file, entry.line), "tls", "a top-level section", "it indented below raft")),
@@ -136,7 +139,7 @@ impl Sections {
     /// Looks at a top-level entry, and at its keys unless it is a section that may have that key.
     fn note_misplaced_bootstrap(&mut self, file: &str, section: &Entry) {
         let inner = match &section.value.value {
-            Value::Mapping(entries) if !["raft", "mode"].contains(&section.key.as_str()) => &entries[..],
+            Value::Mapping(entries) if !["raft", "mode", joining::SECTION].contains(&section.key.as_str()) => &entries[..],
             _ => &[],
         };
         if let Some(entry) = inner.iter().chain([section]).find(|it| misplaced::is_manual_bootstrap(&it.key, &it.value.value)) {
