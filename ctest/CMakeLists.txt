@@ -116,6 +116,12 @@ set_target_properties(event_loop PROPERTIES C_STANDARD 11)
 add_test(NAME surface.an_event_loop_needs_no_thread_or_timer COMMAND event_loop)
 set_tests_properties(surface.an_event_loop_needs_no_thread_or_timer PROPERTIES TIMEOUT 120)
 
+mako_raft_surface_program(joining surface/joining.c MakoRaft::mako_raft)
+set_target_properties(joining PROPERTIES C_STANDARD 11)
+add_test(NAME surface.new_members_join_durably
+  COMMAND sh -c [[data=$(mktemp -d); "$0" "$data"; status=$?; rm -rf "$data"; exit $status]] $<TARGET_FILE:joining>)
+set_tests_properties(surface.new_members_join_durably PROPERTIES TIMEOUT 180)
+
 mako_raft_surface_program(extended_host surface/extended_host.c MakoRaft::mako_raft Threads::Threads)
 add_test(NAME surface.an_extended_host_fails_and_resumes
   COMMAND sh -c [[data=$(mktemp -d); "$0" "$data"; status=$?; rm -rf "$data"; exit $status]] $<TARGET_FILE:extended_host>)

@@ -19,6 +19,7 @@ smoke_tests='
   surface.two_shards_in_one_process two_shards
   surface.a_receipt_has_three_outcomes receipt_outcomes
   surface.an_event_loop_ event_loop
+  surface.new_members_join_durably joining
   surface.an_extended_host_ extended_host
   surface.failover_in_c failover_in_c
   surface.rust_log_applies log_lines

@@ -12,6 +12,7 @@ mod features;
 mod fixture;
 mod golden;
 mod host_control;
+mod launch;
 mod lifecycle;
 mod linearizability;
 mod network;

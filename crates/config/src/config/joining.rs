@@ -191,7 +191,8 @@ mod tests {
 
     fn text_of(member: Builder) -> String {
         let member = member.member("a", "127.0.0.1:1").member("b", "127.0.0.1:2");
-        let member = member.member("learner", "127.0.0.1:3").build().unwrap();
+        let member =
+            member.member("c", "127.0.0.1:4").member("learner", "127.0.0.1:3").build().unwrap();
         members::render(&member.topology.member_table()) + &render(&member)
     }
 

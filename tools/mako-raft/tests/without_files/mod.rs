@@ -1,6 +1,7 @@
 //! The command with a shard that was made by the `Builder`.
 
 mod histories;
+mod joining;
 mod levels;
 mod takeovers;
 
