@@ -1,0 +1,25 @@
+# shellcheck shell=bash disable=SC2154
+# Sourced after tools.sh: installs what the key-value server and its tests need.
+
+# need_kv_tools: libevent, pytest, the Redis clients and redis-server. It starts no service.
+need_kv_tools() {
+  local packages=() modules=$root_dir/build/tools/python redis_py=8.2.1
+  # need_tools looks for programs, so a missing library is passed under a name that no program has.
+  [ -e /usr/include/event2/event.h ] || packages+=(libevent-dev)
+  /usr/bin/python3 -c 'import pytest, redis' 2>/dev/null || packages+=(python3-pytest python3-redis)
+  python3 -c 'import pip' 2>/dev/null || packages+=(python3-pip)
+  # The package redis-server only adds a service and a link to redis-check-rdb, which the tests make themselves.
+  need_tools pkg-config setpriv=util-linux redis-cli=redis-tools "${packages[@]}"
+  # The cluster client in Debian 12 cannot follow a failover, not even one of Redis itself. Debian's Python needs
+  # async-timeout, although the one that runs pip may not.
+  [ -d "$modules/redis-$redis_py.dist-info" ] ||
+    PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --disable-pip-version-check --upgrade \
+      --target "$modules" "redis==$redis_py" async-timeout==5.0.1 ||
+    { echo "Can't install redis-py $redis_py into $modules." >&2; exit 1; }
+}
+
+# need_etcd_tools: etcd and both load generators, for the benchmark and its test.
+need_etcd_tools() {
+  need_tools python3 redis-benchmark=redis-tools h2load=nghttp2-client
+  need_unpacked etcd etcd-server
+}
