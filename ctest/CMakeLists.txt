@@ -6,6 +6,7 @@
 #   snapshots/ two hosts that behave like Mako and take snapshots
 #   wan/       an emulated wide-area network, and the replicas that the benchmark runs on it
 #   examples/  a library that makes syncs fail, for the tests of examples/table.c
+#   kv_server/ the tests of examples/kv_server, with Redis clients
 #   surface/   the C ABI from C, the headers, and who is bound when there is a second provider
 #   last_tree/ a replica with the declarations of Mako's last tree in C++
 #   foreign/   mako-raft used from another CMake project
@@ -89,6 +90,8 @@ mako_raft_driver_cases(cases pods)
 foreach(case IN LISTS cases)
   mako_raft_driver_test(pods.${case} TIMEOUT 240 LABELS pods SKIP_RETURN_CODE 77)
 endforeach()
+
+add_subdirectory(kv_server)
 
 # --- the surface --------------------------------------------------------------------------------
 

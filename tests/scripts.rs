@@ -35,6 +35,8 @@ fn a_wrong_line_is_answered_before_anything_is_built() {
         ("fuzz.sh --add wire", "--add needs a target and at least one file"),
         ("fuzz.sh --add wire no-such-file", "cannot read the file \"no-such-file\""),
         ("fuzz.sh --fast", "no such option: \"--fast\""),
+        ("fuzz_kv.sh 0", "MINUTES must be at least 1"),
+        ("bench_etcd.sh --runs", "--runs needs a value"),
     ] {
         let mut words = line.split(' ');
         let script = repository().join("scripts").join(words.next().expect("a script"));

@@ -1,0 +1,61 @@
+# The tests of examples/kv_server. Each function test_NAME in test_*.py becomes the test kv_server.NAME.
+
+find_package(PkgConfig QUIET)
+if(PKG_CONFIG_FOUND)
+  pkg_check_modules(LIBEVENT QUIET IMPORTED_TARGET libevent_core>=2.1)
+endif()
+# Only the system's interpreter sees Debian's packages.
+find_program(MAKO_RAFT_KV_PYTHON python3 HINTS /usr/bin)
+execute_process(COMMAND "${MAKO_RAFT_KV_PYTHON}" -c "import pytest" RESULT_VARIABLE lacks_pytest ERROR_QUIET)
+
+set(environment PYTHONDONTWRITEBYTECODE=1 PYTEST_DISABLE_PLUGIN_AUTOLOAD=1)
+if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
+  set(example "${MAKO_RAFT_ROOT}/examples/kv_server")
+  add_subdirectory("${example}" example)
+
+  add_executable(kv_fuzz_replay fuzz_replay.cc fuzz_target.cc)
+  target_link_libraries(kv_fuzz_replay PRIVATE kv_commands)
+
+  add_custom_command(OUTPUT stale_store.cc
+    COMMAND "${CMAKE_COMMAND}" -D "SOURCE=${example}/shard_store.cc" -D COPY=stale_store.cc
+            -P "${CMAKE_CURRENT_SOURCE_DIR}/plant.cmake"
+    DEPENDS "${example}/shard_store.cc" plant.cmake
+    VERBATIM)
+  add_executable(kv_stale_server stale_store.cc "$<FILTER:$<TARGET_OBJECTS:kv_server>,EXCLUDE,/shard_store[.]cc>")
+  target_link_libraries(kv_stale_server PRIVATE kv_commands MakoRaft::mako_raft PkgConfig::LIBEVENT Threads::Threads)
+  add_dependencies(kv_stale_server kv_server)
+
+  foreach(target kv_commands kv_server kv_fuzz_replay)
+    mako_raft_strict(${target})
+  endforeach()
+
+  add_custom_target(kv_checker ALL
+    COMMAND "${MAKO_RAFT_CARGO}" build --quiet --locked --release --target-dir "${CMAKE_CURRENT_BINARY_DIR}/checker"
+    WORKING_DIRECTORY "${CMAKE_CURRENT_SOURCE_DIR}/checker"
+    VERBATIM
+    COMMENT "mako-raft: kv-history-checker")
+
+  list(APPEND environment
+    "KV_SERVER=$<TARGET_FILE:kv_server>"
+    "KV_STALE_SERVER=$<TARGET_FILE:kv_stale_server>"
+    "KV_FUZZ_REPLAY=$<TARGET_FILE:kv_fuzz_replay>"
+    "KV_CHECKER=${CMAKE_CURRENT_BINARY_DIR}/checker/release/kv-history-checker"
+    "KV_MAKO_RAFT=${MAKO_RAFT_COMMAND}")
+endif()
+
+file(GLOB test_files CONFIGURE_DEPENDS test_*.py)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${test_files})
+foreach(test_file IN LISTS test_files)
+  file(STRINGS "${test_file}" cases REGEX "^def test_")
+  list(TRANSFORM cases REPLACE "^def test_([a-z0-9_]+).*" "\\1")
+  foreach(case IN LISTS cases)
+    if(lacks_pytest OR NOT TARGET kv_server)
+      add_test(NAME kv_server.${case} COMMAND sh -c "echo 'libevent or pytest is missing' && exit 77")
+    else()
+      add_test(NAME kv_server.${case}
+        COMMAND "${MAKO_RAFT_KV_PYTHON}" -m pytest -qs -rs --tb=short -p no:cacheprovider "${test_file}::test_${case}")
+    endif()
+    set_tests_properties(kv_server.${case} PROPERTIES ENVIRONMENT "${environment}" SKIP_RETURN_CODE 77 TIMEOUT 240)
+  endforeach()
+endforeach()
+set_tests_properties(kv_server.histories_are_linearizable_through_100_faults PROPERTIES TIMEOUT 900 COST 100)

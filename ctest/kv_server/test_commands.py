@@ -1,0 +1,117 @@
+"""The meaning of the commands."""
+
+import time
+
+import pytest
+from fixture.client import Client, Error
+from fixture.processes import Process, private_host, run, wait_for
+from random_requests import FAR_FUTURE, SIGNATURES, Requests, write_fuzz_inputs
+
+
+@pytest.fixture
+def redis(directory, program):
+    # Both are one program, which acts by its name. Debian's redis-server is such a link too.
+    server = directory / "redis-server"
+    server.symlink_to(program("redis-check-rdb"))
+    host, port = private_host(), 16379
+    options = ["--bind", host, "--port", port, "--dir", directory, "--save", ""]
+    process = Process(server, *options, log=directory / "redis.log")
+    yield wait_for("redis-server", lambda: Client((host, port)))
+    process.stop()
+
+
+def assert_same(request, ours, theirs, skew):
+    """`skew` bounds the seconds between the two executions of any request so far."""
+    name = request[0].upper()
+    units = {"TTL": 1, "PTTL": 1000, "PEXPIRETIME": 1000}
+    is_time = name in units and isinstance(theirs, int) and theirs > 0
+    if is_time and not (name == "PEXPIRETIME" and theirs > FAR_FUTURE * 1000):
+        assert abs(ours - theirs) <= 2 * skew * units[name] + 2, request
+    else:
+        assert ours == theirs, request
+
+
+def test_replies_agree_with_redis(shard, redis, seed):
+    client = shard.leader().connect()
+    generator = Requests(seed)
+    succeeded, failed = set(), set()
+    skew = 0
+    for number in range(2000):
+        requests = generator.pipeline()
+        start = time.time()
+        replies = client.pipeline(*requests), redis.pipeline(*requests)
+        skew = max(skew, time.time() - start)
+        queued = []
+        for request, ours, theirs in zip(requests, *replies, strict=True):
+            (failed if isinstance(theirs, Error) else succeeded).add(request[0].upper())
+            if request == ["EXEC"] and isinstance(theirs, list):
+                for element in zip(queued, ours, theirs, strict=True):
+                    assert_same(*element, skew)
+            else:
+                assert_same(request, ours, theirs, skew)
+            if theirs == "QUEUED":
+                queued.append(request)
+            elif request == ["MULTI"] and theirs == "OK":
+                queued = []
+        if number % 3 == 0:
+            options = generator.scan_options()
+            assert set(client.scan(*options)) == set(redis.scan(*options)), options
+        untested = set(SIGNATURES) - (failed & succeeded) - {"NOSUCH"}
+        if number >= 200 and not untested:
+            break
+    assert not untested, "each command must both succeed and fail"
+
+    # Cluster clients find the keys of a request by these fields.
+    for name, arity, _, *positions in (entry[:6] for entry in client.call("COMMAND")):
+        [expected] = redis.call("COMMAND", "INFO", name)
+        assert [arity, *positions] == [expected[1], *expected[3:6]], name
+        assert positions[0] == 0 or name.decode().upper() in SIGNATURES, "it was not compared"
+
+
+def test_a_scan_returns_each_lasting_key_once(shard):
+    client = shard.leader().connect()
+    lasting = [b"lasting%d" % i for i in range(1000)]
+    client.pipeline(*(["SET", key, ""] for key in lasting))
+    found, cursor = [], 0
+    while cursor != b"0":
+        previous = cursor
+        cursor, keys = client.call("SCAN", cursor, "COUNT", 37, "MATCH", "lasting*")
+        found += keys
+        client.pipeline(*(["SET", f"{cursor}{i}", ""] for i in range(10)))
+        client.call("DEL", *(f"{previous}{i}" for i in range(5)))
+    assert sorted(found) == sorted(lasting)
+
+
+def test_a_key_expires_at_its_deadline(shard):
+    client = shard.leader().connect()
+    requests = ["MULTI"], ["SET", "key", 5, "PX", 200], ["PEXPIRETIME", "key"], ["EXEC"]
+    _, deadline = client.pipeline(*requests)[-1]
+    while True:
+        asked = time.time_ns() // 10**6
+        if client.call("GET", "key") is None:
+            break
+        assert asked <= deadline
+    assert time.time_ns() // 10**6 >= deadline
+    assert client.pipeline(["INCR", "key"], ["TTL", "key"]) == [1, -1]
+
+
+def test_expired_keys_are_swept_without_a_read(shard):
+    leader = shard.leader()
+    client = leader.connect()
+
+    def snapshot_bytes():
+        client.call("SET", "lasting", "value")
+        shard.command("snapshot", "-P", leader.name)
+        return leader.status()["snapshot"]["stored"]["bytes"]
+
+    before = snapshot_bytes()
+    client.pipeline(*(["SET", i, "x" * 100, "EX", 86_400] for i in range(3000)))
+    assert snapshot_bytes() > before + 300_000
+    client.pipeline(*(["PEXPIRE", i, 50] for i in range(3000)))
+    wait_for("the sweep", lambda: snapshot_bytes() == before)
+    shard.command("check")
+
+
+def test_the_fuzz_target_accepts_seeded_inputs(directory, program, seed):
+    write_fuzz_inputs(directory, seed, 1000)
+    assert run(program("KV_FUZZ_REPLAY"), *directory.iterdir()) == "1000 inputs\n"

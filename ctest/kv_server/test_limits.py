@@ -1,0 +1,190 @@
+"""Bad input from clients and operators."""
+
+import select
+import socket
+from contextlib import closing, suppress
+
+import pytest
+from fixture.client import Error, encode
+from fixture.processes import run, wait_for
+
+MIB = 1 << 20
+MAX_KEY, MAX_VALUE = b"k" * 992, b"v" * 31_992
+
+
+def assert_rejected(replica, data):
+    with closing(replica.connect()) as client:
+        with suppress(ConnectionError):
+            client.socket.sendall(data + encode(["SET", "smuggled", 1]))
+        assert client.receive().text.startswith("Protocol error"), data[:50]
+        with pytest.raises(ConnectionError):
+            client.receive()
+
+
+def test_malformed_and_oversized_requests_end_the_connection(shard):
+    leader = shard.leader()
+    other = leader.connect()
+    before = leader.process.peak_resident_bytes()
+    inputs = [
+        b"*x\r\n",
+        b"*1\r\n:1\r\n",
+        b"*1\r\n*1\r\n",
+        b"*1\r\n$-1\r\n",
+        b"*1\r\n$2\r\nPING\r\n",
+        b"*2147483647\r\n",
+        b"*99999999999999999999\r\n",
+        b"*1\r\n$9223372036854775807\r\n",
+        b'GET "open\r\n',
+        b"POST / HTTP/1.1\r\n\r\n",
+        b"x" * (64 * MIB),
+        encode(["SET", "key", bytes(64 * MIB)]),
+        encode(["MGET", *[MAX_KEY] * 10_000]),
+    ]
+    for count, data in enumerate(inputs, 1):
+        assert_rejected(leader, data)
+        assert other.call("INCR", "served") == count
+
+    # Announcing a length reserves no memory.
+    waiting = [leader.connect() for _ in range(100)]
+    for client in waiting:
+        client.socket.sendall(b"PING\r\n*1\r\n$5000000\r\n")
+        assert client.receive() == "PONG"
+    assert other.scan() == [b"served"]
+    assert leader.process.peak_resident_bytes() - before < 48 * MIB
+
+
+def test_requests_before_the_end_of_a_connection_are_answered(shard):
+    leader = shard.leader()
+    increment = encode(["INCR", "n"])
+    endings = {
+        b"": [],
+        increment[:-1]: [],
+        b"MULTI\r\n" + increment: ["OK", "QUEUED"],
+        b"QUIT\r\n" + increment: ["OK"],
+        b"*x\r\n" + increment: [Error("ERR")],
+    }
+    for ending, replies in endings.items():
+        client = leader.connect()
+        client.socket.sendall(increment * 1000 + ending)
+        client.socket.shutdown(socket.SHUT_WR)
+        expected = [*range(1, 1001), *replies]
+        assert [client.receive() for _ in expected] == expected
+        with pytest.raises(ConnectionError):
+            client.receive()
+        assert leader.call("GETDEL", "n") == b"1000"
+
+
+def test_a_client_that_never_reads_is_disconnected(shard):
+    leader = shard.leader()
+    other = leader.connect()
+    other.call("SET", "large", MAX_VALUE)
+    before = leader.process.peak_resident_bytes()
+    # The replies come from a read, a log and the connection itself.
+    floods = {}
+    for request in ["GET", "large"], ["SET", "large", "", "NX", "GET"], ["ECHO", MAX_VALUE]:
+        data = encode(request)
+        floods[leader.connect().socket] = memoryview(data * (64 * MIB // len(data)))
+
+    def flood():
+        for connection in select.select([], list(floods), [], 0)[1]:
+            try:
+                floods[connection] = floods[connection][connection.send(floods[connection]) :]
+                assert floods[connection], "the server has not stopped reading"
+            except ConnectionError:
+                del floods[connection]
+        assert other.call("SET", "served", 1) == "OK"
+        assert leader.process.peak_resident_bytes() - before < 96 * MIB
+        return not floods
+
+    wait_for("the disconnections", flood)
+    print(f"grew by {(leader.process.peak_resident_bytes() - before) // MIB} MiB")
+
+
+def test_a_client_that_reads_late_gets_every_reply(shard):
+    leader = shard.leader()
+    client = leader.connect()
+    client.call("SET", "large", MAX_VALUE)
+    client.send(*[["GET", "large"], ["INCR", "n"]] * 1000)
+    wait_for("8 MB of replies", lambda: int(leader.call("GET", "n") or 0) >= 250)
+    for count in range(1, 1001):
+        assert [client.receive(), client.receive()] == [MAX_VALUE, count]
+
+
+def test_nothing_is_served_without_the_password(new_shard):
+    shard = new_shard(password="open sesame")
+    for replica in shard.replicas:
+        client = replica.connect()
+        guesses = [""], ["open"], ["open sesame" * 2], ["open sesamE"], ["root", "open sesame"]
+        for guess in guesses:
+            assert client.call("AUTH", *guess) == Error("WRONGPASS")
+        for request in ["SET", "a", 1], ["GET", "a"], ["MULTI"], ["INFO"], ["CLUSTER", "SLOTS"]:
+            assert client.call(*request) == Error("NOAUTH")
+        assert_rejected(replica, encode(["AUTH", bytes(100_000)]))
+    for user in [], ["default"]:
+        client = shard.leader().connect()
+        replies = client.pipeline(["AUTH", *user, "open sesame"], ["ECHO", bytes(100_000)])
+        assert replies == ["OK", bytes(100_000)]
+        assert client.scan() == []
+
+
+def test_connections_beyond_the_limit_are_refused(new_shard):
+    leader = new_shard("--max-clients", 20).leader()
+
+    def admitted():
+        client = leader.connect()
+        return client.call("PING") == "PONG" and client
+
+    clients = [wait_for("a free connection", admitted) for _ in range(20)]
+    for _ in range(200):
+        with closing(leader.connect()) as refused:
+            assert "max number of clients" in refused.receive().text
+    assert [client.call("INCR", "n") for client in clients] == [*range(1, 21)]
+    clients.pop().close()
+    wait_for("a free connection", admitted)
+
+
+def test_exceeding_a_limit_writes_nothing(shard):
+    client = shard.leader().connect()
+    assert client.call("MSET", MAX_KEY, MAX_VALUE, "large", MAX_VALUE, "n", 1) == "OK"
+    excessive = {
+        "key": ["MSET", "new", 1, MAX_KEY + b"k", 1],
+        "value": ["MSET", "new", 1, "n", MAX_VALUE + b"v"],
+        "appended value": ["APPEND", "large", "v"],
+        "operations": ["MSET", *range(2 * 8001)],
+        "written bytes": ["MSET", *["new", MAX_VALUE] * 126],
+        "read bytes": ["MGET", *["large"] * 251],
+    }
+    for limit, request in excessive.items():
+        assert client.pipeline(["INCR", "n"], request, ["DECR", "n"]) == [2, Error("ERR"), 1], limit
+        replies = client.pipeline(["MULTI"], ["INCR", "n"], ["DEL", MAX_KEY], request, ["EXEC"])
+        assert replies[-1] == Error("ERR"), limit
+    replies = client.pipeline(["MULTI"], *[["SET", "new", MAX_VALUE]] * 200, ["EXEC"])
+    assert replies[-1] == Error("EXECABORT")
+    assert sorted(client.scan()) == [MAX_KEY, b"large", b"n"]
+    assert client.call("MGET", MAX_KEY, "large", "n") == [MAX_VALUE, MAX_VALUE, b"1"]
+    assert client.call("MSET", *range(2 * 8000)) == "OK"
+    shard.command("check")
+
+
+def test_bad_arguments_are_named(new_shard, directory, program):
+    replica = new_shard(start=False).replicas[0]
+    (directory / "empty").touch()
+    assert "-f and -P" in run(program("KV_SERVER"), status=2)
+    assert "usage:" in run(program("KV_SERVER"), "--help")
+    for options, status, cause in [
+        (["--prot", 1], 2, "--prot"),
+        (["--port"], 2, "--port"),
+        (["--port", 65536], 2, "65536"),
+        (["--port", "12x"], 2, "12x"),
+        (["--max-clients", 0], 2, "--max-clients"),
+        (["--announce", "portless"], 2, "portless"),
+        (["--announce", "0.0.0.0:1"], 2, "0.0.0.0"),
+        (["stray"], 2, "stray"),
+        (["--password-file", directory / "absent"], 1, "absent"),
+        (["--password-file", directory / "empty"], 1, "empty"),
+        (["-f", directory / "absent.yml"], 1, "absent.yml"),
+        (["-P", "stranger"], 1, "stranger"),
+    ]:
+        assert cause in run(*replica.command, *options, status=status).split("usage:")[0]
+    with socket.create_server(replica.address):
+        assert "in use" in run(*replica.command, status=1)

@@ -1,0 +1,128 @@
+"""Redirects, lost leaders, snapshots and restarts."""
+
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from fixture.client import Error, is_unknown
+from fixture.processes import wait_for
+
+
+def assert_never_executes(shard, replica, client):
+    """The connection is closed once its replica leads."""
+    shard.command("transfer", "--to", replica.name)
+    wait_for("the transfer", lambda: replica.call("GET", "later") is None)
+    with pytest.raises(ConnectionError):
+        client.call("SET", "later", 1)
+    assert replica.call("GET", "later") is None
+
+
+def test_nothing_is_executed_after_a_redirect(shard):
+    leader, follower = shard.leader(), shard.followers()[0]
+    client = follower.connect()
+    replies = client.pipeline(["SET", "123456789", 1], ["PING"], ["GET", "a{123456789}"])
+    assert replies == [Error("MOVED"), "PONG", Error("MOVED")]
+    # This is the standard check value of the CRC.
+    assert replies[0].text == replies[2].text == f"{0x31C3} {leader.host}:{leader.port}"
+    assert_never_executes(shard, follower, client)
+    assert follower.connect().scan() == []
+
+
+def test_redirects_name_the_announced_address(new_shard):
+    shard = new_shard(start=False)
+    for replica in shard.replicas:
+        replica.command += ["--announce", f"{replica.host}:1"]
+    shard.start()
+    assert shard.followers()[0].call("GET", "").text == f"0 {shard.leader().host}:1"
+
+
+def test_nothing_is_executed_after_an_unknown_outcome(new_shard):
+    shard = new_shard(election_ms=3000)
+    leader, followers = shard.leader(), shard.followers()
+    writer, reader = leader.connect(), leader.connect()
+    for follower in followers:
+        follower.process.freeze()
+    writer.send(*[["INCR", "n"]] * 1000)
+    reader.send(["GET", "n"])
+    replies = [writer.receive()]
+    assert is_unknown(replies[0])
+    assert reader.receive() == Error("CLUSTERDOWN")
+    for follower in followers:
+        follower.process.thaw()
+    shard.start()
+    assert_never_executes(shard, leader, reader)
+    with pytest.raises(ConnectionError):
+        while True:
+            replies.append(writer.receive())
+    unknown = sum(map(is_unknown, replies))
+    assert set(replies[unknown:]) <= {Error("MOVED"), Error("CLUSTERDOWN")}
+    assert int(leader.call("GET", "n") or 0) <= unknown < 1000
+
+
+def test_a_replica_without_peers_answers_and_stops(new_shard):
+    replica = new_shard(start=False).replicas[0]
+    replica.start()
+    client = wait_for("the port", replica.connect)
+    assert client.call("PING") == "PONG"
+    assert client.pipeline(["SET", "a", 1], ["CLUSTER", "SLOTS"]) == [Error("CLUSTERDOWN")] * 2
+    assert replica.stop(signal.SIGTERM) == 0
+
+
+def test_a_full_queue_only_delays_requests(new_shard):
+    leader = new_shard(queue_bytes="64 KiB").leader()
+
+    def write(key):
+        return leader.connect().pipeline(*[["SET", "large", bytes(20_000)], ["INCR", key]] * 20)
+
+    with ThreadPoolExecutor(16) as pool:
+        for replies in pool.map(write, range(16)):
+            assert replies[::2] == ["OK"] * 20
+            assert replies[1::2] == [*range(1, 21)]
+
+
+def test_a_snapshot_under_load_restores_exactly(new_shard):
+    shard = new_shard(log_disk_bytes="1 MiB")
+    shard.compact()
+    leader, follower = shard.leader(), shard.followers()[0]
+    client = leader.connect()
+    # These make the save last for many increments.
+    client.pipeline(*(["SET", f"filler{i}", bytes(1000)] for i in range(5000)))
+    stop = threading.Event()
+
+    def increment():
+        rounds = 0
+        while not stop.is_set():
+            rounds += 1
+            assert client.pipeline(*(["INCR", key] for key in range(50))) == [rounds] * 50
+        return rounds
+
+    with ThreadPoolExecutor() as pool:
+        load = pool.submit(increment)
+        try:
+            wait_for("the load", lambda: leader.call("GET", 0))
+            shard.command("snapshot", "-P", follower.name)
+        finally:
+            stop.set()
+    follower.stop()
+    shard.start()
+    wait_for("the snapshot to load", follower.snapshots_loaded)
+    shard.command("transfer", "--to", follower.name)
+    assert shard.leader(other_than=leader).call("MGET", *range(50)) == [b"%d" % load.result()] * 50
+    shard.command("check")
+
+
+def test_data_survives_a_restart_of_all_replicas(new_shard):
+    shard = new_shard(election_ms=3000, log_disk_bytes="1 MiB")
+    key, deadline = b"\0\xff", 10**15
+    assert shard.leader().call("SET", key, "", "PXAT", deadline) == "OK"
+    for count, (how, status) in enumerate([(signal.SIGKILL, -9), (signal.SIGTERM, 0)], 1):
+        assert shard.leader().call("INCR", "n") == count
+        assert [replica.stop(how) for replica in shard.replicas] == [status] * 3
+        shard.start()
+        replies = shard.leader().connect().pipeline(["MGET", "n", key], ["PEXPIRETIME", key])
+        assert replies == [[b"%d" % count, b""], deadline]
+        # The first restart replays the Raft log, and the second loads a snapshot.
+        shard.compact()
+    assert shard.leader().snapshots_loaded()
+    shard.command("check")
