@@ -62,7 +62,7 @@ pub fn defaults(paths: &[String], loaded: &Configuration) -> Result<String, Stri
         [path] if is_replica(path) => fetch(path).map_err(|why| format!("{path}: {why}"))?,
         _ => return Ok(String::new()),
     };
-    Ok(joining::in_description(&description).map_or_else(|| joining::render(loaded), str::to_owned))
+    Ok(joining::in_description(&description).unwrap_or_else(|| joining::render(loaded)))
 }
 
 /// This is the only request that names no replica, because it finds out which one is there.

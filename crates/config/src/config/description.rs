@@ -58,7 +58,7 @@ pub fn render(configuration: &Configuration) -> String {
             let _ = writeln!(text, "  {key}: {}", quote(&value));
         }
     }
-    text + &super::joining::render(configuration)
+    text + &super::joining::for_description(configuration)
 }
 
 /// The command has another working directory than the replica.

@@ -17,6 +17,10 @@ use crate::types::tls::TlsMode;
 
 pub(super) const SECTION: &str = "raft_defaults";
 const REQUIRES: &str = "requires";
+/// Stands for `bootstrap`, which earlier releases refuse outside the `raft` section.
+const BOOTSTRAP: &str = "bootstrap_mode";
+/// Begins each line of the section in a description.
+const COMMENT: &str = "#> ";
 /// These restrict each other, so a process that sets one of them inherits none.
 const TIMERS: [&str; 4] = ["tick_ms", "heartbeat_ms", "election_ms", "absent_ms"];
 
@@ -76,7 +80,7 @@ fn shared(settings: &Settings, topology: &Topology) -> Vec<(&'static str, String
     let election_ms = (!settings.adapts_election).then(|| settings.election_ms.to_string());
     vec![
         ("shard_name", settings.shard_name.as_ref().map(ToString::to_string).unwrap_or_default()),
-        ("bootstrap", bootstrap.to_owned()),
+        (BOOTSTRAP, bootstrap.to_owned()),
         ("preferred_leader", preferred_leader.to_owned()),
         ("level_max", settings.level_max.0.to_string()),
         ("tick_ms", settings.tick_ms.to_string()),
@@ -113,9 +117,15 @@ pub fn render(configuration: &Configuration) -> String {
     text
 }
 
-/// The section at the end of a replica's description. An earlier release writes none.
-pub fn in_description(description: &str) -> Option<&str> {
-    Some(&description[description.find(&format!("\n{SECTION}:\n"))? + 1..])
+/// The section as a comment, because the command of an earlier release reads descriptions too.
+pub(super) fn for_description(configuration: &Configuration) -> String {
+    render(configuration).lines().flat_map(|line| [COMMENT, line, "\n"]).collect()
+}
+
+/// The section in a replica's description. An earlier release writes none.
+pub fn in_description(description: &str) -> Option<String> {
+    let lines = description.split_inclusive('\n').filter_map(|line| line.strip_prefix(COMMENT));
+    Some(lines.collect::<String>()).filter(|section| !section.is_empty())
 }
 
 /// Adds the defaults to the `raft` section. A key that only a later release knows is ignored.
@@ -124,11 +134,12 @@ pub(super) fn inherit(sections: &mut Sections, environment: &dyn Fn(&str) -> Opt
     let has_own_timer = timers
         .any(|key| sections.raft.contains_key(key.name) || environment(&key.variable()).is_some());
     for (name, given) in sections.raft_defaults.iter().filter(|(name, _)| *name != REQUIRES) {
+        let name = if name == BOOTSTRAP { "bootstrap" } else { name.as_str() };
         if KEYS.iter().all(|key| key.name != name) {
             let (place, name) = (given.place(), super::error::quoted(name));
             sections.warnings.push(format!("{place}: {SECTION}: unknown key {name} is ignored"));
-        } else if !has_own_timer || !TIMERS.contains(&name.as_str()) {
-            sections.raft.entry(name.clone()).or_insert_with(|| given.clone());
+        } else if !has_own_timer || !TIMERS.contains(&name) {
+            sections.raft.entry(name.to_owned()).or_insert_with(|| given.clone());
         }
     }
 }
@@ -138,20 +149,18 @@ pub(super) fn inherit(sections: &mut Sections, environment: &dyn Fn(&str) -> Opt
 /// This is not part of reading the files, because a program may complete the configuration later.
 ///
 /// # Errors
-/// What the process lacks. That is only a warning if it has settings of its own and does not need the
-/// inherited name, since such a process could start with the output of earlier releases.
+/// What the process lacks, if it depends on the inherited name. Any other process could join with the
+/// output of earlier releases, and therefore only gets the warning.
 pub fn check(configuration: &Configuration) -> Result<Option<String>, ConfigError> {
     let files = &configuration.arguments.files;
     // The builder has checked its text, and a program may delete its files after it has read them.
     let sections = (*files != [builder::SOURCE]).then(|| Sections::read(files));
     let Some(Ok(sections)) = sections else { return Ok(None) };
-    let is_set = |variable: &str| std::env::var_os(variable).is_some();
-    let has_own_settings = match sections.raft_defaults.contains_key("shard_name") {
-        true => sections.raft.contains_key("shard_name") || is_set("MAKO_RAFT_SHARD_NAME"),
-        false => !sections.raft.is_empty() || KEYS.iter().any(|key| is_set(&key.variable())),
-    };
+    let inherits_name = sections.raft_defaults.contains_key("shard_name")
+        && !sections.raft.contains_key("shard_name")
+        && std::env::var_os("MAKO_RAFT_SHARD_NAME").is_none();
     match check_requirements(&sections, configuration) {
-        Err(lack) if has_own_settings => Ok(Some(lack.to_string())),
+        Err(lack) if !inherits_name => Ok(Some(lack.to_string())),
         checked => checked.map(|()| None),
     }
 }
@@ -226,6 +235,25 @@ mod tests {
             assert_eq!(bootstrap, BootstrapMode::Manual);
         }
         assert!(!text_of(Builder::new("a").set("durability", "os")).contains(SECTION));
+    }
+
+    #[test]
+    fn the_text_of_a_shard_without_a_name_still_starts_a_process_by_itself() {
+        let text = text_of(Builder::new("a").data_dir("/a"));
+        assert!(start(&[&text]).1.unwrap().unwrap().contains("raft.data_dir"));
+    }
+
+    #[test]
+    fn a_release_that_does_not_know_the_section_accepts_the_text_and_the_description() {
+        let as_unknown =
+            |text: &str| Sections::of_text("", &text.replace(SECTION, "other")).unwrap();
+        let member = Builder::new("a").set("bootstrap", "manual").data_dir("/a");
+        assert!(as_unknown(&text_of(member.clone())).misplaced_bootstrap.is_none());
+
+        let member = member.member("a", "127.0.0.1:1").build().unwrap();
+        let description = crate::config::description::render(&member);
+        assert_eq!(as_unknown(&description).warnings, [""; 0]);
+        assert_eq!(in_description(&description), Some(render(&member)));
     }
 
     #[test]
