@@ -1,6 +1,7 @@
 // One thread serves three replicas. It waits for results only in epoll_wait, and has no timer.
 #define _POSIX_C_SOURCE 200809L
 
+#include <errno.h>
 #include <stdatomic.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -47,7 +48,9 @@ static mako_raft_status await(const Notification *notification, uint64_t *slot) 
   while (notification->calls == 0) {
     struct epoll_event event;
     eventfd_t count = 0;
-    CHECK(epoll_wait(poller, &event, 1, TIMEOUT_MS) == 1 && eventfd_read(wakeup, &count) == 0);
+    const int ready = epoll_wait(poller, &event, 1, TIMEOUT_MS);
+    if (ready < 0 && errno == EINTR) continue;
+    CHECK(ready == 1 && eventfd_read(wakeup, &count) == 0);
   }
   return mako_raft_receipt_wait(notification->receipt, 0, slot, NULL, NULL);
 }
