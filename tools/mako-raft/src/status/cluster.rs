@@ -58,7 +58,7 @@ pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> 
 }
 
 /// The shard's own warnings, and the causes that its own table would show.
-fn warnings(number: usize, answers: &Answers<'_>) -> String {
+pub(super) fn warnings(number: usize, answers: &Answers<'_>) -> String {
     let unreached = answers.iter().filter_map(|(name, answer)| {
         Some(printable(&format!("{name} was not reached: {}", answer.as_ref().err()?)) + "\n")
     });

@@ -273,4 +273,6 @@ fn a_voter_of_an_earlier_release_without_a_data_directory_is_named() {
     health(&answers).unwrap();
     let notes = super::render::notes(&parsed(&answers));
     assert!(notes.contains("Warning: p2 votes without a data directory"), "{notes}");
+    let in_cluster = super::cluster::warnings(1, &parsed(&answers));
+    assert!(in_cluster.contains("Shard 1: Warning: p2 votes without"), "{in_cluster}");
 }
