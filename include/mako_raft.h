@@ -558,7 +558,7 @@ typedef struct mako_raft_state {
     uint64_t term;
     // The length of `members` and `published`.
     size_t member_count;
-    // The names of all members, including learners and this one.
+    // The names of all members, including learners, and this process once it is known to be one.
     const char *const *members;
     // What each has given to mako_raft_shard_publish. It is null if that member has published
     // nothing, or is not connected to this one.

@@ -259,6 +259,17 @@ impl Shard {
     /// [`Error::Invalid`] for an unknown partition, or a slot that this replica has not reached.
     pub fn set_persisted(&self, partition: u32, slot: u64) -> Result<(), Error> {
         self.check_failure()?;
+        if let Some(link) =
+            self.links.get(partition as usize).filter(|_| self.instance.is_searching())
+        {
+            // The replica will start from this slot, so a lower one would deliver logs again.
+            return match link.persisted.load(Ordering::Acquire) {
+                first if slot > first => Err(Error::Invalid(format!(
+                    "partition {partition} is still at slot {first}, not {slot}: {SEARCHING}"
+                ))),
+                _ => Ok(()),
+            };
+        }
         self.partition(partition)?.check_persisted(Slot(slot)).map_err(Error::Invalid)?;
         self.links[partition as usize].persisted.store(slot, Ordering::Release);
         Ok(())

@@ -13,13 +13,10 @@ use super::adapter::{Adapter, PartitionLink};
 use super::instance::Reserved;
 use super::search::Search;
 use super::state::StateWatch;
-use super::{
-    Cluster, DatabaseState, Error, Host, Instance, Lifecycle, MemberTable, Prepared, Role,
-};
+use super::{Cluster, Error, Host, Instance, Lifecycle, MemberTable, Prepared};
 use crate::config::Configuration;
-use crate::ids::Term;
 use crate::runtime::threads::roster::host_stack_bytes;
-use crate::runtime::{mark_own_thread, ReplicaState, Threads, SHUTDOWN_PATIENCE};
+use crate::runtime::{mark_own_thread, Threads, SHUTDOWN_PATIENCE};
 use crate::sys::joining::{is_this, join_before};
 use crate::sys::signals::{self, HostMask};
 use crate::sys::{cancel, limits};
@@ -94,16 +91,8 @@ impl Launch {
         let (search, threads) = Search::bind(configuration, Some(host.clone()))?;
         let stand_in = search.stand_in().clone();
         let reserved = Reserved::new(search.configuration(), &stand_in.instance().live.get())?;
-        let state = Arc::new(StateWatch::new(reserved.live().clone()));
-        state.publish(ReplicaState {
-            role: Role::Unformed,
-            is_leader: false,
-            leader: None,
-            has_quorum: false,
-            database: DatabaseState::default(),
-            term: Term(0),
-            host_format: 0,
-        });
+        let listed = search.configuration().topology.member_table();
+        let state = Arc::new(StateWatch::searching(reserved.live().clone(), &listed));
         let adapter = Arc::new(Adapter::new(host, partitions, state.clone()));
         let launch = Self::new(state, &adapter, reserved.cluster());
         let (stand_in, unlisted) = (Some(stand_in), Some(Arc::new(search.configuration().clone())));
@@ -202,8 +191,13 @@ impl Launch {
         self.unlisted().map_or_else(|| self.live.get(), Arc::clone)
     }
 
+    /// No replica has replaced the stand-in.
+    pub fn is_searching(&self) -> bool {
+        self.replica.get().is_none()
+    }
+
     fn unlisted(&self) -> Option<&Arc<Configuration>> {
-        self.unlisted.as_ref().filter(|_| self.replica.get().is_none())
+        self.unlisted.as_ref().filter(|_| self.is_searching())
     }
 
     pub fn lifecycle(&self) -> &Arc<Lifecycle> {
@@ -266,7 +260,7 @@ impl Launch {
         for lifecycle in self.lifecycles() {
             result = result.and(lifecycle.end());
         }
-        if self.replica.get().is_none() {
+        if self.is_searching() {
             self.close(self.failure());
         }
         // A thread that is stuck in the host would keep its submitters waiting.

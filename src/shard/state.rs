@@ -8,6 +8,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::error::Error;
 use super::live_configuration::LiveConfiguration;
 use super::pending::{pending, Completer, Pending};
+use crate::config::members::MemberTable;
 use crate::runtime::{MemberTexts, ReplicaState};
 use crate::transport::PublishedText;
 use crate::types::snapshot::DatabaseState;
@@ -50,14 +51,35 @@ pub(super) struct StateWatch {
 struct Inner {
     /// An error before the start and after the end.
     current: Result<State, Error>,
+    /// A shutdown that times out closes the state while the replica may still be starting.
+    is_closed: bool,
     texts: MemberTexts,
     waiting: Vec<Completer<State>>,
 }
 
 impl StateWatch {
     pub fn new(live: Arc<LiveConfiguration>) -> Self {
-        let (texts, waiting) = Default::default();
-        Self { live, inner: Mutex::new(Inner { current: Err(Error::ShutDown), texts, waiting }) }
+        let (is_closed, texts, waiting) = Default::default();
+        let inner = Inner { current: Err(Error::ShutDown), is_closed, texts, waiting };
+        Self { live, inner: Mutex::new(inner) }
+    }
+
+    /// For a process that `listed` lacks. Until it is found, `live` has an invented record for it.
+    pub fn searching(live: Arc<LiveConfiguration>, listed: &MemberTable) -> Self {
+        let mut watch = Self::new(live);
+        watch.inner.get_mut().current = Ok(State {
+            version: 1,
+            role: Role::Unformed,
+            is_leader: false,
+            leader: None,
+            has_quorum: false,
+            database: DatabaseState::default(),
+            term: 0,
+            members: listed.members.iter().map(|it| it.name.clone()).collect(),
+            published: BTreeMap::new(),
+            host_format: 0,
+        });
+        watch
     }
 
     pub fn current(&self) -> Result<State, Error> {
@@ -99,6 +121,9 @@ impl StateWatch {
         let ReplicaState { role, is_leader, leader, has_quorum, database, term, host_format } =
             state;
         let inner = self.inner.lock();
+        if inner.is_closed {
+            return;
+        }
         let next = State {
             version: inner.current.as_ref().map_or(0, |state| state.version),
             role,
@@ -129,7 +154,9 @@ impl StateWatch {
 
     /// The replica has ended.
     pub fn close(&self, error: Error) {
-        Self::set(self.inner.lock(), Err(error));
+        let mut inner = self.inner.lock();
+        inner.is_closed = true;
+        Self::set(inner, Err(error));
     }
 
     /// `next` still has the current version, which rises only if something else differs.
@@ -145,5 +172,30 @@ impl StateWatch {
         for completer in waiting {
             completer.complete(next.clone());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Builder;
+    use crate::ids::Term;
+
+    #[test]
+    fn a_replica_that_starts_after_the_shutdown_does_not_reopen_the_state() {
+        let configuration = Builder::new("a").member("a", "127.0.0.1:1").build().unwrap();
+        let live = Arc::new(LiveConfiguration::new(configuration));
+        let watch = StateWatch::searching(live.clone(), &live.table());
+        watch.close(Error::ShutDown);
+        watch.publish(ReplicaState {
+            role: Role::Unformed,
+            is_leader: false,
+            leader: None,
+            has_quorum: false,
+            database: DatabaseState::default(),
+            term: Term(0),
+            host_format: 0,
+        });
+        assert_eq!(watch.current(), Err(Error::ShutDown));
     }
 }

@@ -51,6 +51,7 @@ fn a_handle_works_before_during_and_after_the_discovery_of_its_process() {
     assert_eq!((first.role, first.has_quorum), (Role::Unformed, false));
     assert_eq!(first.published["b"], "for clients");
     assert!(b.shard.members().named("b").is_none());
+    assert_eq!(first.members, ["a"]);
     assert!(matches!(b.shard.read_barrier(SOON).wait(), Err(Error::Unavailable(_))));
     assert!(matches!(b.shard.snapshot(SOON), Err(Error::Refused(_))));
     assert!(matches!(b.shard.submit(1, b"no partition"), Err(Error::Invalid(_))));
@@ -65,6 +66,7 @@ fn a_handle_works_before_during_and_after_the_discovery_of_its_process() {
     assert!(change.wait_timeout(SOON).unwrap().version > first.version);
     wait_for_voters(&b.shard, &["a", "b"]);
     assert_eq!(b.read(0), ["first"]);
+    assert_eq!(b.shard.state().unwrap().members, ["a", "b"]);
     a.shard.wait_until(SOON, |it| it.published == first.published).unwrap();
     eventually(|| TcpStream::connect(&status_address));
     assert_eq!(b.shard.report().control_socket_error, None);
@@ -167,4 +169,34 @@ fn a_log_that_was_executed_and_refused_during_the_search_is_discarded() {
         .unwrap();
     assert_eq!(b.read(0), ["first"]);
     shut_down([&a.shard, &b.shard]);
+}
+
+struct PersistedUpTo(u64);
+
+impl Host for PersistedUpTo {
+    fn apply(&self, _: Log<'_>) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn save(&self, _: u32, _: &mut dyn Write) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn load(&self, _: u32, _: &mut dyn Read) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn persisted(&self, _: u32) -> u64 {
+        self.0
+    }
+}
+
+#[test]
+fn the_slot_in_the_files_of_the_host_stays_fixed_during_the_search() {
+    let layout = Layout::new();
+    let b = launch(&named(&layout, "b"), Arc::new(PersistedUpTo(7))).unwrap();
+    b.set_persisted(0, 0).unwrap();
+    b.set_persisted(0, 7).unwrap();
+    assert_shows(&b.set_persisted(0, 8).unwrap_err().to_string(), &["at slot 7"]);
+    assert!(matches!(b.set_persisted(1, 0), Err(Error::Invalid(_))));
 }

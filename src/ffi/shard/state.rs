@@ -29,7 +29,7 @@ pub struct mako_raft_state {
     pub term: u64,
     /// The length of `members` and `published`.
     pub member_count: usize,
-    /// The names of all members, including learners and this one.
+    /// The names of all members, including learners, and this process once it is known to be one.
     pub members: *const *const c_char,
     /// What each has given to mako_raft_shard_publish. It is null if that member has published
     /// nothing, or is not connected to this one.
