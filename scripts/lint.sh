@@ -1,13 +1,16 @@
 #!/usr/bin/env bash
 # Checks format and lints:   scripts/lint.sh          every file but those in .ci/older-files.txt
 #                            scripts/lint.sh --fix    formats them first
+#                            scripts/lint.sh --full   clang-tidy also follows calls deeply, which takes twice as long
 # A file leaves that list when it is rewritten. Clippy sees the whole library.
 set -uo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
 cd "$root_dir" || exit 1
+fix='' analysis=shallow
 case "${1:-}" in
-  "") fix= ;;
+  "") ;;
+  --full) analysis=deep ;;
   --fix) fix=1 ;;
   *) wrong_line "no such option: \"$1\"" ;;
 esac
@@ -52,8 +55,26 @@ lint_rust() {
   cargo clippy --quiet --locked --workspace --no-default-features -- -D warnings || failed=1
 }
 
+# Debian has no ruff. The versions are fixed, because each one adds findings.
+lint_python() {
+  local packages=(ruff==0.17.8 mypy==2.5.0) tools files sources
+  tools=$root_dir/build/tools/$(IFS=_ && echo "${packages[*]//==/-}")
+  if [ ! -x "$tools/bin/ruff" ]; then
+    python3 -m pip --version >/dev/null 2>&1 || need_tools python3-pip
+    python3 -m pip install --quiet --disable-pip-version-check --no-compile --target "$tools" "${packages[@]}" || return
+  fi
+  mapfile -t files < <(linted '*.py')
+  mapfile -t sources < <(linted 'tools/*.py')
+  [ -z "$fix" ] || "$tools/bin/ruff" format --quiet --no-cache "${files[@]}"
+  "$tools/bin/ruff" format --quiet --no-cache --diff "${files[@]}" || failed=1
+  "$tools/bin/ruff" check --quiet --no-cache "${files[@]}" || failed=1
+  MYPYPATH=ctest/kv_server PYTHONPATH=$tools python3 -m mypy --strict --no-error-summary --cache-dir /dev/null "${sources[@]}"
+}
+
 lint_other_languages() {
   need_tools clang-format clang-tidy shellcheck
+  [ -e /usr/include/event2/event.h ] || need_tools libevent-dev
+  lint_python || failed=1
   local file scripts
   while read -r file; do
     has_format "$file" clang-format --assume-filename="$file"
@@ -62,8 +83,8 @@ lint_other_languages() {
   shellcheck -x "${scripts[@]}" || failed=1
   # With the CPU time that clippy leaves, which uses one core for much of its run.
   linted '*.cc' |
-    nice -n 19 xargs -P "$(nproc)" -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in 2>/dev/null ||
-    failed=1
+    nice -n 19 xargs -P "$(nproc)" -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in \
+      -Iexamples/kv_server -Xclang -analyzer-config -Xclang "mode=$analysis" 2>/dev/null || failed=1
   return "$failed"
 }
 

@@ -19,7 +19,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     container:
       # The scripts install Debian packages. The Rust version is fixed because each one adds lints.
       image: rust:1.95-bookworm
@@ -27,6 +27,7 @@ jobs:
       options: --privileged --init
     env:
       RUST_BACKTRACE: "1"
+      TIER: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--full' || '' }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -38,6 +39,6 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add rustfmt clippy
       - name: Lint
-        run: scripts/lint.sh
+        run: scripts/lint.sh $TIER
       - name: Test
-        run: scripts/test.sh ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--full' || '' }}
+        run: scripts/test.sh $TIER
