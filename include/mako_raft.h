@@ -536,7 +536,7 @@ typedef struct mako_raft_pair {
 } mako_raft_pair;
 
 // Called when the outcome of a receipt is known. It must not block, because it runs on a thread that
-// applies logs or talks to the peers.
+// applies logs or talks to the peers. That thread may block signals, and have a stack of only 2 MiB.
 typedef void (*mako_raft_ready_callback)(void *context);
 
 // The leadership and health of a replica. The library allocates it, and later releases may add

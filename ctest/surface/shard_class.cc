@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <future>
+#include <thread>
 
 #include "check.h"
 
@@ -118,6 +119,32 @@ void the_c_structure_describes_any_host() {
   CHECK(shard.submit(0, "echo").wait().response == "echo");
 }
 
+struct StaticObject {
+  std::atomic<bool> is_in_use{false};
+  ~StaticObject() {
+    if (is_in_use) std::abort();
+  }
+} static_object;
+
+// The callback of a read barrier runs on the library's event loop, unless it is already due.
+[[noreturn]] void the_exit_waits_for_a_notification() {
+  const Shard shard("a", 1, members(), {}, register_host(std::make_shared<std::string>()));
+  const std::thread::id main_thread = std::this_thread::get_id();
+  for (;;) {
+    const auto is_elsewhere = std::make_shared<std::promise<bool>>();
+    std::future<bool> began = is_elsewhere->get_future();
+    shard.read_barrier(std::chrono::minutes(1)).then([=](const ShardResult&) {
+      if (std::this_thread::get_id() == main_thread) return is_elsewhere->set_value(false);
+      static_object.is_in_use = true;
+      is_elsewhere->set_value(true);
+      // A slow callback.
+      std::this_thread::sleep_for(std::chrono::milliseconds(200));
+      static_object.is_in_use = false;
+    });
+    if (began.get()) std::exit(0);
+  }
+}
+
 }  // namespace
 
 // NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.
@@ -126,4 +153,5 @@ int main() {
   a_failed_start_releases_the_host();
   only_an_exception_from_apply_stops_the_replica();
   the_c_structure_describes_any_host();
+  the_exit_waits_for_a_notification();
 }

@@ -14,6 +14,7 @@ pub mod digest;
 pub mod host;
 pub mod lifecycle;
 pub mod logs;
+mod notifications;
 pub mod receipt;
 pub mod state;
 

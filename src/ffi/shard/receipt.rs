@@ -12,7 +12,7 @@ use crate::helper::inside_callback;
 use crate::{Applied, Error, Pending, Shard, State};
 
 use super::lifecycle::mako_raft_shard;
-use super::{checked, not_null, required, store, timeout};
+use super::{checked, not_null, notifications, required, store, timeout};
 
 /// What a receipt waits for.
 pub(super) enum Awaited {
@@ -83,7 +83,7 @@ pub(super) unsafe fn issue(
 }
 
 /// Called when the outcome of a receipt is known. It must not block, because it runs on a thread that
-/// applies logs or talks to the peers.
+/// applies logs or talks to the peers. That thread may block signals, and have a stack of only 2 MiB.
 pub type mako_raft_ready_callback = Option<unsafe extern "C" fn(context: *mut c_void)>;
 
 struct ReadyCallback {
@@ -96,11 +96,11 @@ struct ReadyCallback {
 
 impl Wake for ReadyCallback {
     fn wake(self: Arc<Self>) {
-        if !exiting::is_over() {
-            let (function, context) = (self.function, self.context.pointer());
-            // SAFETY: the host gave the function for this context.
-            inside_callback(|| exiting::call_host(|| unsafe { function(context) }));
-        }
+        let (function, context) = (self.function, self.context.pointer());
+        // SAFETY: the host gave the function for this context.
+        notifications::run(|| {
+            inside_callback(|| exiting::call_host(|| unsafe { function(context) }))
+        });
     }
 }
 

@@ -45,4 +45,5 @@ pub fn end_callbacks() {
     for shard in shards.iter().flatten().filter_map(Weak::upgrade) {
         shard.instance.end_callbacks(deadline);
     }
+    super::notifications::end(deadline);
 }
