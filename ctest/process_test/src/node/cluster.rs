@@ -1,7 +1,7 @@
 //! The processes of one shard, with the files and arguments that Mako would give them.
 
 use std::fs;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, TcpStream};
 use std::ops::{Index, IndexMut};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::checker::check_complete;
 use super::history::History;
 use super::Node;
 use crate::harness::topology::{self, Member};
-use crate::harness::{wait, Scratch};
+use crate::harness::{status_port, wait, Scratch};
 
 const FIRST_PORT: u16 = 21_000;
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -222,6 +222,18 @@ impl Cluster {
             assert!(leaders.len() <= 1, "the processes {leaders:?} lead at the same time");
             leaders.pop()
         })
+    }
+
+    /// A process that starts late joins as a learner, and no voter can be lost until it is promoted.
+    #[track_caller]
+    pub fn await_voters(&self) {
+        for i in 0..self.shape.voters {
+            let address = (self.address(i), self.port(i) + status_port::OFFSET);
+            wait::for_value("all voters", DELIVERY_TIMEOUT, || {
+                let report = status_port::report(TcpStream::connect(address), DELIVERY_TIMEOUT)?;
+                (report.replica?.voters.len() == self.shape.voters).then_some(())
+            });
+        }
     }
 
     /// Submits `count` logs to each partition, to all partitions at the same time.

@@ -42,11 +42,13 @@ fn start_with_logs(shape: Shape, logs: u64) -> Cluster {
     let cluster = Cluster::start(shape);
     cluster.submit_all(0, logs, LOG_BYTES);
     cluster.await_calls(ALL, logs);
+    cluster.await_voters();
     cluster
 }
 
 fn kill_the_leader_under_load() {
     let mut cluster = Cluster::start(Shape::default());
+    cluster.await_voters();
     start_load(&cluster, 0);
     cluster.await_calls(ALL, 500);
     cluster[0].kill();

@@ -131,6 +131,7 @@ fn learner() {
     let shape = Shape { has_learner: true, mode: "multi_paxos", ..Shape::default() };
     let mut cluster = Cluster::start(shape);
     replicate(&cluster, 500);
+    cluster.await_voters();
     cluster[1].kill();
     cluster.submit_all(0, 100, LOG_BYTES);
     cluster.await_calls(&[0, 2, 3], 600);

@@ -61,8 +61,10 @@ pub fn rotating_certificates_and_their_ca_causes_no_election(plan: Plan) {
 
     shard.say("removing the old CA");
     install(&shard, "new", &["new"], 3);
+    shard.wait("the old links to close", || {
+        shard.up().any(|it| it.log().contains("the CA of this link is no longer"))
+    });
     await_links(&shard, true);
-    assert!(shard.up().any(|it| it.log().contains("the CA of this link is no longer")));
     shard.await_commits(MIB);
     shard.converge();
     assert_eq!(shard[leader].part(|it| it.replica).term, term);
