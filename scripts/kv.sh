@@ -30,7 +30,7 @@ fail() {
 }
 
 build_server() {
-  need_kv_tools
+  need_libevent setpriv=util-linux
   if [ -x "$root_dir/build/debug/bin/mako-raft" ]; then
     configure_tests debug
   else

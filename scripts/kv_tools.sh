@@ -1,15 +1,20 @@
 # shellcheck shell=bash disable=SC2154
 # Sourced after tools.sh: installs what the key-value server and its tests need.
 
+# need_libevent [PROGRAM]...: what the server's build needs, and these programs as for need_tools.
+need_libevent() {
+  # need_tools looks for programs, so a missing library is passed under a name that no program has.
+  [ -e /usr/include/event2/event.h ] || set -- libevent-dev "$@"
+  need_tools pkg-config "$@"
+}
+
 # need_kv_tools: libevent, pytest, the Redis clients and redis-server. It starts no service.
 need_kv_tools() {
   local packages=() modules=$root_dir/build/tools/python redis_py=8.2.1
-  # need_tools looks for programs, so a missing library is passed under a name that no program has.
-  [ -e /usr/include/event2/event.h ] || packages+=(libevent-dev)
   /usr/bin/python3 -c 'import pytest, redis' 2>/dev/null || packages+=(python3-pytest python3-redis)
   python3 -c 'import pip' 2>/dev/null || packages+=(python3-pip)
   # The package redis-server only adds a service and a link to redis-check-rdb, which the tests make themselves.
-  need_tools pkg-config setpriv=util-linux redis-cli=redis-tools "${packages[@]}"
+  need_libevent setpriv=util-linux redis-cli=redis-tools "${packages[@]}"
   # The cluster client in Debian 12 cannot follow a failover, not even one of Redis itself. Debian's Python needs
   # async-timeout, although the one that runs pip may not.
   [ -d "$modules/redis-$redis_py.dist-info" ] ||

@@ -7,6 +7,7 @@ set -uo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
 cd "$root_dir" || exit 1
+. scripts/kv_tools.sh
 fix='' analysis=shallow
 case "${1:-}" in
   "") ;;
@@ -72,8 +73,7 @@ lint_python() {
 }
 
 lint_other_languages() {
-  need_tools clang-format clang-tidy shellcheck
-  [ -e /usr/include/event2/event.h ] || need_tools libevent-dev
+  need_libevent clang-format clang-tidy shellcheck
   lint_python || failed=1
   local file scripts
   while read -r file; do

@@ -15,6 +15,7 @@ case "$mode" in
 esac
 [ $# -le 1 ] || wrong_line "unexpected argument: \"$2\""
 cd "$root_dir" || exit 1
+. scripts/kv_tools.sh
 . scripts/steps.sh
 . scripts/tiers.sh
 # With this variable, tests overwrite their expected output instead of comparing it.
@@ -71,6 +72,7 @@ first_tier() {
   pattern=$(awk 'NF { print $1 }' <<<"$smoke_tests" | paste -sd '|')
   read -ra targets < <(awk '{ $1 = ""; printf "%s", $0 }' <<<"$smoke_tests")
   need_tools openssl curl
+  need_kv_tools
   record_time tools 0
   step "patches of the planted bugs" scripts/plant.sh --check
   build_rust || return
@@ -87,6 +89,8 @@ full_tier() {
       build_targets c_abi_test thread_local_destructors unreplayed_freed'
   need_tools chromium chromedriver=chromium-driver openssl curl lintian dpkg-shlibdeps=dpkg-dev man=man-db groff=groff-base \
     systemd-analyze=systemd python3 pkg-config
+  need_kv_tools
+  need_etcd_tools
   need_promtool
   need_alertmanager
   # The network tests report themselves as skipped without these, or without the right to use them.

@@ -73,6 +73,7 @@ impl Sandbox {
             let script = format!("scripts/{name}.sh");
             sandbox.write(&script, fs::read(repository().join(&script)).unwrap());
         }
+        sandbox.write("scripts/kv_tools.sh", "need_kv_tools() { :; }; need_etcd_tools() { :; }");
         // With all of these present, nothing is installed.
         let tools =
             "alertmanager apt-cache chromedriver chromium cmake curl dpkg-shlibdeps g++ groff \
