@@ -108,12 +108,18 @@ static void nothing_blocks_without_a_quorum(void) {
   CHECK(mako_raft_shard_try_submit(shard, 0, log, sizeof log, &early) == MAKO_RAFT_OK);
   CHECK(mako_raft_shard_try_submit(shard, 0, log, sizeof log, &late) == MAKO_RAFT_OK);
   CHECK(mako_raft_shard_try_submit(shard, 0, log, sizeof log, NULL) == MAKO_RAFT_QUEUE_FULL);
+  mako_raft_receipt *space = NULL;
+  CHECK(mako_raft_shard_watch_queue(shard, 1, 0, &space) == MAKO_RAFT_INVALID && space == NULL);
+  CHECK(mako_raft_shard_watch_queue(shard, 0, sizeof log, &space) == MAKO_RAFT_OK);
+  CHECK(mako_raft_receipt_wait(space, 0, NULL, NULL, NULL) == MAKO_RAFT_UNFINISHED);
   CHECK(mako_raft_receipt_notify(early, post, &ready) == MAKO_RAFT_OK && sem_trywait(&ready) != 0);
   mako_raft_receipt_free(early);
   mako_raft_shard_free(shard);
   CHECK(sem_trywait(&ready) == 0 && sem_trywait(&destroyed) == 0);
   CHECK(mako_raft_receipt_notify(late, post, &ready) == MAKO_RAFT_OK && sem_trywait(&ready) == 0);
   mako_raft_receipt_free(late);
+  CHECK(mako_raft_receipt_wait(space, TIMEOUT_MS, NULL, NULL, NULL) == MAKO_RAFT_OK);
+  mako_raft_receipt_free(space);
 }
 
 static void a_failure_is_reported(mako_raft_pair data_dir) {

@@ -154,7 +154,7 @@ impl RuntimeConfig {
 
     pub(super) fn intake(&self) -> IntakeLimits {
         let Self { queue_bytes, submit_wait, max_log_bytes, fragment_bytes, .. } = *self;
-        IntakeLimits { queue_bytes, submit_wait, max_log_bytes, fragment_bytes }
+        IntakeLimits { queue_bytes, submit_wait, max_log_bytes, fragment_bytes, receipt_bytes: 0 }
     }
 
     /// The caller adds the storage.

@@ -192,9 +192,14 @@ impl Parts {
         }
         let buffers = Arc::new(buffers.sharing(self.offload.received()));
         let origin = Origin { process: config.me, run: config.run };
+        let mut limits = config.intake();
+        if let Some(receipt_bytes) = self.host.back_pressure() {
+            limits.receipt_bytes = receipt_bytes;
+            replica.enable_back_pressure(receipt_bytes);
+        }
         let partition = |(id, slot)| {
             let partition =
-                Partition::new(id, origin, config.intake(), buffers.clone(), slot, state.clone());
+                Partition::new(id, origin, limits, buffers.clone(), slot, state.clone());
             Arc::new(partition.with_timestamps(&self.host))
         };
         let partitions: Vec<_> = persisted.into_iter().map(partition).collect();

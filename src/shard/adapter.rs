@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::error::Error;
 use super::host::{Execution, Host, Log};
-use super::receipts::{Applied, Receipts};
+use super::receipts::{Applied, Receipts, RECEIPT_BYTES};
 use super::saver::PartitionSaver;
 use super::state::StateWatch;
 use crate::ids::{PartitionId, Slot};
@@ -154,6 +154,10 @@ impl RuntimeHost for Adapter {
 
     fn ended(&self, failure: Option<String>) {
         self.state.close(Error::ended(failure));
+    }
+
+    fn back_pressure(&self) -> Option<usize> {
+        (self.execution == Execution::AfterCommit).then_some(RECEIPT_BYTES)
     }
 
     fn applier(self: Arc<Self>, partition: PartitionId) -> Box<dyn Applier> {

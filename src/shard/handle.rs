@@ -309,8 +309,9 @@ impl Shard {
             }
             Refusal::QueueFull { waited_ms, queued_bytes, queue_bytes } => {
                 Error::QueueFull(format!(
-                    "partition {partition} is full or leadership is being transferred: after \
-                     {waited_ms} ms, {queued_bytes} of {queue_bytes} bytes (raft.queue_bytes) are queued"
+                    "partition {partition} is full, its logs are not applied quickly enough \
+                     (raft.apply_backlog_ms) or leadership is being transferred: after {waited_ms} ms, \
+                     {queued_bytes} of {queue_bytes} bytes (raft.queue_bytes) are queued"
                 ))
             }
             Refusal::TooLong { length, max_log_bytes } => Error::Invalid(format!(

@@ -8,6 +8,11 @@ use super::pending::{pending, Completer, Pending};
 use super::Error;
 use crate::runtime::Watcher;
 
+/// The memory that a receipt takes until its log is applied: the shared result, its place in a table
+/// that may just have grown, and the handle and the callback of a C host. It also covers the
+/// leader's records of an uncommitted entry, since each log may have an entry of its own.
+pub(super) const RECEIPT_BYTES: usize = 512;
+
 /// A log that is committed, and has been applied on the replica that accepted it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

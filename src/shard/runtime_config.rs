@@ -166,6 +166,7 @@ fn timing(settings: &Settings) -> Timing {
         slow_member_ms: settings.slow_member_ms,
         pause_timeout_ms: settings.pause_timeout_ms,
         check_interval_ms: settings.check_interval_ms,
+        apply_backlog_ms: settings.apply_backlog_ms,
         ..Timing::default()
     }
 }

@@ -11,7 +11,7 @@ use crate::sim::trace::Detail;
 use crate::{cluster, regressions};
 
 /// These make a run several times as long.
-const SLOW: &str = "heavy-load,lasting-faults,take-away";
+const SLOW: &str = "heavy-load,lasting-faults,take-away,overload";
 
 /// The first seed that fails with the bug must pass without it.
 fn find(bug: Bug, mut seeds: Range<u64>, play: impl Fn(u64) -> Checked) {

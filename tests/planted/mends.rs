@@ -89,8 +89,8 @@ fn caught_up_by_a_number_of_entries() {
 #[test]
 fn submitters_let_in_during_a_campaign_lose_logs() {
     let violation = |seed| {
-        let request =
-            Request::new(seed, Profile::Calm).tuned("prefer,seek,distance", "watermark,cluster");
+        let request = Request::new(seed, Profile::Calm)
+            .tuned("prefer,seek,distance", "watermark,cluster,overload");
         run(request, Detail::Nothing).violation.map(|violation| violation.check)
     };
     plant(Some(Bug::LetInDuringCampaign));

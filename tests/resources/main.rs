@@ -1,10 +1,12 @@
 //! What the library takes of its process: memory, system calls, threads, descriptors.
 
+mod allocator;
 mod descriptors;
 mod disk_space;
 mod hot_path;
 mod many_shards;
 mod memory;
+mod small_logs;
 mod threads;
 
 use std::path::Path;

@@ -1,6 +1,7 @@
 //! The `Shard` API, as a Rust host uses it, with several replicas in one process.
 
 mod administration;
+mod back_pressure;
 mod bootstrap;
 mod check;
 mod cluster;

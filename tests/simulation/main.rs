@@ -14,6 +14,7 @@ mod lasting_faults;
 mod loaded_links;
 mod long_ways;
 mod old_members;
+mod overload;
 mod profiles;
 mod promises;
 mod recoveries;

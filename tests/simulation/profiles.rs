@@ -90,6 +90,13 @@ fn a_calm_shard_loses_nothing() {
 }
 
 #[test]
+fn an_overload_fills_the_window() {
+    let request = |seed| Request::new(seed, Profile::Snapshots).tuned("overload", "small-log");
+    let mut outcomes = (0..20).map(|seed| passed(run(request(seed), Detail::Nothing)));
+    assert!(outcomes.any(|it| it.coverage.of(Count::FullWindow) > 0));
+}
+
+#[test]
 fn old_members_reach_every_outcome() {
     use Count::{ForkBesideLeader, ForkDecided, ForkUndecided, HistoryResumed};
     let without = "careless,reckless,lasting-faults,take-away,heavy-load,roll-back";

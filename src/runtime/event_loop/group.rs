@@ -173,7 +173,8 @@ impl Group {
     }
 
     pub(super) fn log_stalls(&mut self, now: Time) {
-        let (waits_for, mut lines) = (self.replica.waits_for(), Vec::new());
+        let waits_for = self.replica.waits_for().or_backlog(self.replica.backlog_cause());
+        let mut lines = Vec::new();
         for (index, partition) in self.around.partitions.iter().enumerate() {
             self.watch.port(index, partition, waits_for, now, &mut lines);
         }
@@ -206,6 +207,7 @@ impl Group {
             || self.around.partitions.has_queued_logs()
             || self.replica.waits_for_deliveries()
             || self.replica.read_awaits_delivery()
+            || self.replica.submitters_await_delivery()
     }
 
     /// Another thread has produced something that the replica would act on.

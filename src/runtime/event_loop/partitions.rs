@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::ids::{Level, PartitionId, Slot};
 use crate::replica::output::{Gate, WorkItem};
-use crate::replica::Replica;
+use crate::replica::{Allowance, Replica};
 use crate::runtime::host::RuntimeHost;
 use crate::runtime::partition::{Partition, WakeChain};
 use crate::sys::descriptors;
@@ -18,6 +18,8 @@ struct Entry {
     persisted: Slot,
     /// Set by a load, because the replica forgets the slots of files that it has rejected.
     repeats_persisted: bool,
+    /// The last one that the intake was given.
+    allowance: Allowance,
     /// The items of this turn.
     staged: Vec<WorkItem>,
 }
@@ -37,6 +39,7 @@ impl Partitions {
             delivered: Slot(0),
             persisted: Slot(0),
             repeats_persisted: false,
+            allowance: Allowance::default(),
             staged: Vec::new(),
         };
         Self {
@@ -67,6 +70,15 @@ impl Partitions {
     pub fn set_gate(&self, gate: Gate) {
         for partition in self.iter() {
             partition.intake().set_gate(gate);
+        }
+    }
+
+    pub fn set_allowances(&mut self, replica: &Replica) {
+        for Entry { partition, allowance, .. } in &mut self.entries {
+            let Some(latest) = replica.allowance(partition.id()) else { return };
+            if std::mem::replace(allowance, latest) != latest {
+                partition.intake().set_allowance(latest);
+            }
         }
     }
 

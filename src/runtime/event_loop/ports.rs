@@ -221,6 +221,7 @@ impl Ports for GroupPorts<'_> {
     }
 
     fn publish(&mut self, replica: &Replica, outputs: &mut Outputs) {
+        self.group.partitions.set_allowances(replica);
         self.group.state.set_watermark(replica.acknowledged());
         if self.group.is_only_group {
             self.group.state.set_replay_floor(replica.replay_floor());

@@ -26,6 +26,12 @@ pub trait RuntimeHost: Send + Sync {
         false
     }
 
+    /// If a refusal does this host no harm, so that admission may follow the cost of its logs: the
+    /// bytes that it keeps for each until that is applied. The answer never changes.
+    fn back_pressure(&self) -> Option<usize> {
+        None
+    }
+
     /// The newest timestamp in a log, or 0. Called once on the thread that submits it.
     fn timestamp(&self, _partition: PartitionId, _log: &[u8]) -> u64 {
         0

@@ -22,6 +22,7 @@ use super::refusal::Refusal;
 use crate::ids::{Level, PartitionId};
 use crate::replica::output::Gate;
 use crate::replica::payload::{self, Chunk, ChunkWriter, Origin, PER_LOG_BYTES};
+use crate::replica::{Allowance, Amount};
 use crate::runtime::threads::context::in_callback;
 use crate::runtime::threads::sync::locked;
 use crate::runtime::threads::wakeup::Wakeup;
@@ -43,6 +44,8 @@ pub struct IntakeLimits {
     pub submit_wait: Duration,
     pub max_log_bytes: usize,
     pub fragment_bytes: usize,
+    /// Not a setting: what each log takes of the queue in addition to its bytes.
+    pub receipt_bytes: usize,
 }
 
 /// The state of one submission between its steps.
@@ -96,6 +99,9 @@ struct Queue {
     chunks: Chunks,
     waiters: Waiters,
     watchers: Watchers,
+    /// The total of all accepted logs, and its limit.
+    accepted: Amount,
+    allowance: Allowance,
     /// Of all accepted logs and promises.
     highest_timestamp: u64,
     /// The count of queued bytes has been reset for good.
@@ -249,7 +255,7 @@ impl Intake {
     fn would_wait(&self, queue: &Queue, length: usize) -> bool {
         !matches!(queue.gate, None | Some(Gate::Closed { .. } | Gate::NoOps { .. }))
             && length <= self.limits.max_log_bytes
-            && !self.may_pass(queue, length + PER_LOG_BYTES)
+            && !self.may_pass(queue, self.cost(length))
     }
 
     fn notify_watchers(&self) {
@@ -304,12 +310,14 @@ impl Intake {
         attempt: &mut Attempt,
         wait: Wait<'_>,
     ) -> Result<u64, NotAdmitted> {
-        let mut queue = self.admit(log, cost(log), attempt, wait)?;
-        self.queued_bytes.fetch_add(cost(log), Ordering::SeqCst);
+        let cost = self.cost(log.len());
+        let mut queue = self.admit(log, cost, attempt, wait)?;
+        self.queued_bytes.fetch_add(cost, Ordering::SeqCst);
         let timestamp = attempt.timestamp.unwrap_or(0);
         queue.note_timestamp(timestamp);
         queue.chunks.push_short(log, timestamp, self.origin, self.partition, &self.buffers.short);
         self.is_filled.store(true, Ordering::Relaxed);
+        queue.accepted = queue.accepted.plus(self.amount(cost));
         Ok(self.ledger.accept())
     }
 
@@ -320,19 +328,21 @@ impl Intake {
         wait: Wait<'_>,
     ) -> Result<u64, NotAdmitted> {
         // The space is reserved first, so that the limit also covers copies in progress.
-        let mut queue = self.admit(log, cost(log), attempt, wait)?;
-        self.queued_bytes.fetch_add(cost(log), Ordering::SeqCst);
+        let cost = self.cost(log.len());
+        let mut queue = self.admit(log, cost, attempt, wait)?;
+        self.queued_bytes.fetch_add(cost, Ordering::SeqCst);
         let compresses = queue.chunks.compresses(log.len());
         drop(queue);
         let chunks = self.own_chunks(log, attempt.timestamp.unwrap_or(0), compresses);
         // The gate may have changed meanwhile. Waiting in steps would repeat the copy.
         let mut rest = Attempt { is_stepwise: false, ..*attempt };
         let mut queue =
-            self.admit(log, 0, &mut rest, wait).inspect_err(|_| self.give_back(cost(log)))?;
+            self.admit(log, 0, &mut rest, wait).inspect_err(|_| self.give_back(cost))?;
         attempt.deadline = rest.deadline;
         queue.note_timestamp(attempt.timestamp.unwrap_or(0));
         queue.chunks.extend(chunks, compresses);
         self.is_filled.store(true, Ordering::Relaxed);
+        queue.accepted = queue.accepted.plus(self.amount(cost));
         Ok(self.ledger.accept())
     }
 
@@ -382,10 +392,26 @@ impl Intake {
         }
     }
 
+    /// What a log of this length takes of the queue.
+    fn cost(&self, length: usize) -> usize {
+        length + PER_LOG_BYTES + self.limits.receipt_bytes
+    }
+
+    /// What a log of this cost takes of the allowance.
+    fn amount(&self, cost: usize) -> Amount {
+        Amount::one_log(cost.saturating_sub(self.limits.receipt_bytes))
+    }
+
+    /// Whether the allowance covers another log after those that are `ahead` of it.
+    fn is_allowed(&self, queue: &Queue, ahead: Amount) -> bool {
+        queue.allowance.admits(queue.accepted.plus(ahead), || self.ledger.settled())
+    }
+
     /// A log that exceeds the whole limit enters an empty queue.
     fn may_enter(&self, queue: &Queue, cost: usize) -> bool {
         let queued = self.queued_bytes.load(Ordering::SeqCst);
-        let has_space = cost == 0 || queued == 0 || queued + cost <= self.capacity();
+        let fits = queued == 0 || queued + cost <= self.capacity();
+        let has_space = cost == 0 || fits && self.is_allowed(queue, Amount::default());
         has_space && queue.gate != Some(Gate::Hold)
     }
 
@@ -397,7 +423,9 @@ impl Intake {
             return self.may_enter(queue, cost);
         }
         let queued = self.queued_bytes.load(Ordering::SeqCst);
-        queued + reserved + cost <= self.capacity() && queue.gate != Some(Gate::Hold)
+        queued + reserved + cost <= self.capacity()
+            && self.is_allowed(queue, self.amount(reserved))
+            && queue.gate != Some(Gate::Hold)
     }
 
     fn has_turn(&self, queue: &Queue, waiter: &Arc<Waiter>) -> bool {
@@ -501,7 +529,13 @@ impl Intake {
         // A task may not be polled for a long time, so the waiters that fit beside it go too.
         let others = if first.is_task() { count - 1 } else { 0 };
         let space = self.capacity().saturating_sub(self.queued_bytes.load(Ordering::SeqCst));
-        let others: Vec<_> = queue.waiters.fitting(space).skip(1).take(others).cloned().collect();
+        let mut ahead = Amount::default();
+        let allowed = queue.waiters.fitting(space).take_while(|waiter| {
+            let is_allowed = self.is_allowed(&queue, ahead);
+            ahead = ahead.plus(self.amount(waiter.cost));
+            is_allowed
+        });
+        let others: Vec<_> = allowed.skip(1).take(others).cloned().collect();
         drop(queue);
         for waiter in [first].into_iter().chain(others) {
             waiter.wake();
@@ -542,6 +576,11 @@ impl Intake {
     /// Accepted logs stay, even if they exceed it.
     pub fn set_capacity(&self, bytes: usize) {
         self.capacity.store(bytes, Ordering::SeqCst);
+        self.wake_waiting();
+    }
+
+    pub fn set_allowance(&self, allowance: Allowance) {
+        locked(&self.queue).allowance = allowance;
         self.wake_waiting();
     }
 
@@ -610,9 +649,10 @@ impl Intake {
     /// A long chunk gets its checksum now, instead of once for each peer.
     fn take_with(&self, pop: impl FnOnce(&mut Chunks) -> Option<Chunk>) -> Option<Chunk> {
         let mut queue = locked(&self.queue);
-        let chunk = pop(&mut queue.chunks)?;
+        let mut chunk = pop(&mut queue.chunks)?;
         self.is_filled.store(!queue.chunks.is_empty(), Ordering::Relaxed);
         drop(queue);
+        chunk.queued_bytes += chunk.logs as usize * self.limits.receipt_bytes;
         let needs_checksum = chunk.checksum.is_none() && chunk.bytes.len() >= OWN_CHUNK_BYTES;
         Some(if needs_checksum { chunk.with_checksum() } else { chunk })
     }
@@ -632,10 +672,6 @@ impl Intake {
     pub fn waiting(&self) -> (usize, usize, usize) {
         (self.waiting.load(Ordering::Relaxed), self.queued_bytes(), self.capacity())
     }
-}
-
-fn cost(log: &[u8]) -> usize {
-    log.len() + PER_LOG_BYTES
 }
 
 /// A task's submission. It keeps its place among the waiters until it is dropped.
@@ -660,7 +696,7 @@ impl Submission<'_> {
             }
         }
         let place = place.get_or_insert_with(|| {
-            intake.add_waiter(&mut locked(&intake.queue), cost(log), attempt)
+            intake.add_waiter(&mut locked(&intake.queue), intake.cost(log.len()), attempt)
         });
         // Before the attempt, so that space which is freed after it wakes the task.
         place.set_waker(waker.clone());

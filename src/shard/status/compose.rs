@@ -91,7 +91,7 @@ fn replica(sample: &Sample<'_>, status: &Status) -> Replica {
         leader: status.leader.as_ref().map(name),
         election_timeout_seconds: status.election_ms as f64 / 1e3,
         leader_changes: status.leader_changes,
-        waits_for: status.waits_for.into(),
+        waits_for: status.waits_for.or_backlog(status.backlog_cause).into(),
         lineage: status.lineage.map(lineage),
         commit_index: status.commit.0,
         last_index: status.last.0,

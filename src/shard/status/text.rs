@@ -69,7 +69,7 @@ fn group_line(group: &GroupSample, sample: &Sample<'_>) -> String {
         names(&status.voters),
         names(&status.learners),
         status.lost_accepted,
-        status.waits_for,
+        status.waits_for.or_backlog(status.backlog_cause),
         status.leaving,
         status.restored,
         names(&status.connected),

@@ -231,6 +231,8 @@ pub struct Timing {
     pub pause_timeout_ms: u64,
     /// The time between two checks of the followers' databases, or 0 for none.
     pub check_interval_ms: u64,
+    /// With back-pressure, a leader accepts as many logs as can be applied in this time. 0: no such limit.
+    pub apply_backlog_ms: u64,
 }
 
 /// Bounds in bytes.
@@ -296,7 +298,7 @@ impl Timing {
 
 impl Default for Timing {
     fn default() -> Self {
-        Self { tick_ms: 10, heartbeat_ms: 50, election_ms: 300, adapts_election: true, fast_failover: true, form_wait_ms: 5_000, absent_ms: 30_000, slow_member_ms: 5_000, commit_wait_us: 1_000, pause_timeout_ms: 5_000, check_interval_ms: 0 }
+        Self { tick_ms: 10, heartbeat_ms: 50, election_ms: 300, adapts_election: true, fast_failover: true, form_wait_ms: 5_000, absent_ms: 30_000, slow_member_ms: 5_000, commit_wait_us: 1_000, pause_timeout_ms: 5_000, check_interval_ms: 0, apply_backlog_ms: 1_000 }
     }
 }
 

@@ -16,6 +16,7 @@
 //! | `host/` | When the host starts, pauses and stops, the state of its database, and why a replica should not lead |
 //! | `cluster/` | The epochs of a cluster of shards, and where its leaders gather |
 //! | `logs/` | The outbox, delivery, slots, held logs, the backlog and retention |
+//! | `pressure/` | How many logs a leader accepts, by how quickly they are applied |
 //! | `election/` | When a member campaigns |
 //! | `leader/` | The leader's role, and what it knows about its followers |
 //! | `transfer/` | Leadership transfer and the preferred leader |
@@ -46,6 +47,7 @@ mod logs;
 mod membership;
 mod node;
 mod phase;
+mod pressure;
 mod reads;
 mod replication;
 mod router;
@@ -59,6 +61,7 @@ pub use config::{
     FormerMembers, Limits, NotResumed, Recovered, ReplicaConfig, RestoreOrder, StartConfig, Timing,
 };
 pub use host::{notifier, NeverLeads};
+pub use pressure::{Allowance, Amount};
 pub use router::Replica;
 
 // For the simulator and the fuzz targets, which encode messages as the runtime does.

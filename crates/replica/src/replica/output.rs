@@ -320,9 +320,10 @@ pub enum WaitsFor {
     HandOver,
     /// Its disk stands still, and a majority has on theirs what it lacks, or nobody leads and it can't campaign.
     Disk,
-    /// Callbacks here are a whole log memory behind.
+    /// Its callbacks are behind the committed logs.
     Callbacks,
     /// Leading, with the log at its bound, which another member has not delivered; for `slow_member_ms` at most.
+    /// The status also says this while the followers apply so slowly that they set the pace.
     SlowMember,
     /// The same, and no other database beside the leader's is complete: it is waited for as long as it takes.
     NeededMember,
@@ -336,6 +337,14 @@ pub enum WaitsFor {
     Restart,
     /// This process has been removed from the shard, or replaced.
     Shutdown,
+}
+
+impl WaitsFor {
+    /// What the operator is shown: an obstacle, or else the cause of a backlog.
+    #[doc(hidden)]
+    pub fn or_backlog(self, cause: Option<Self>) -> Self {
+        cause.filter(|_| self == Self::Nothing).unwrap_or(self)
+    }
 }
 
 words!(WaitsFor {
@@ -433,6 +442,8 @@ pub struct Status {
     pub lost_accepted: bool,
     /// What has to come from elsewhere before this replica can go on.
     pub waits_for: WaitsFor,
+    /// See [`super::Replica::backlog_cause`].
+    pub backlog_cause: Option<WaitsFor>,
     /// It keeps the log, and its host's database misses some of it: the host gets no logs, and never leads.
     pub is_witness: bool,
     /// What the shard survives, as its leader sees it.

@@ -19,8 +19,13 @@ use crate::types::snapshot::HostProfile;
 
 const SOON: Duration = Duration::from_secs(20);
 const PARTITION: PartitionId = PartitionId(3);
-const LIMITS: IntakeLimits =
-    IntakeLimits { queue_bytes: 1, submit_wait: SOON, max_log_bytes: 1, fragment_bytes: 4096 };
+const LIMITS: IntakeLimits = IntakeLimits {
+    queue_bytes: 1,
+    submit_wait: SOON,
+    max_log_bytes: 1,
+    fragment_bytes: 4096,
+    receipt_bytes: 0,
+};
 
 struct Running {
     partition: Arc<Partition>,

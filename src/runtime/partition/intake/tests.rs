@@ -1,4 +1,5 @@
 mod compression;
+mod watchers;
 
 use super::chunks::CHUNK_BYTES;
 use super::*;
@@ -13,6 +14,7 @@ const LIMITS: IntakeLimits = IntakeLimits {
     submit_wait: SOON,
     max_log_bytes: 4 << 20,
     fragment_bytes: 256 << 10,
+    receipt_bytes: 0,
 };
 
 /// The poll keeps the wake-up's descriptor alive.

@@ -73,6 +73,10 @@ impl Account {
         self.totals.accepted - self.totals.own - self.totals.lost
     }
 
+    pub fn undecided_in(&self, partition: usize) -> u64 {
+        self.partitions[partition].undecided.len() as u64
+    }
+
     pub fn is_empty(&self) -> bool {
         self.undecided() == 0 && self.partitions.iter().all(|it| it.queued_bytes == 0)
     }

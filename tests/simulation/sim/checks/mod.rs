@@ -6,12 +6,14 @@
 //! - `databases.rs`, `completeness.rs`, `durability.rs`, `snapshots.rs`, `excuses.rs`: where the data is
 //! - `bank.rs`, `audit.rs`, `floor.rs`, `formats.rs`, `transfers.rs`: the host with a watermark
 //! - `promise.rs`, `core.rs`, `loss.rs`: exit status 0, a working core, and lost data
+//! - `backlog.rs`: how much a leader accepts during an overload
 //! - `recovery/`: the end of every run
 //! - `tolerance.rs`: what may be lost without breaking a promise
 //! - `exemptions.rs`, `settling.rs`: what a run has not checked, and how long it has waited
 
 pub mod account;
 pub mod audit;
+pub mod backlog;
 pub mod bank;
 pub mod completeness;
 pub mod core;
@@ -135,6 +137,7 @@ pub fn after_turn(world: &mut World, id: LifeId, is_observed: bool) -> Checked {
         return Ok(());
     }
     outputs::check_status(world, id)?;
+    backlog::check(world, id)?;
     reads::check_confirmation(world, id)?;
     completeness::track(world, id);
     databases::check(world, id)?;

@@ -2,6 +2,7 @@
 //!
 //! Without snapshots it is like an unchanged Mako, and submits whenever the library accepts logs.
 //! With them it collects its transactions in batches, and works only once it has been announced.
+//! With the feature `overload` it executes after the commit, like an ordinary `Shard` host.
 
 use std::collections::HashMap;
 
@@ -29,6 +30,7 @@ struct Partition {
 
 pub struct Ledger {
     has_snapshots: bool,
+    executes_after_commit: bool,
     on_step_down: OnStepDown,
     partitions: Vec<Partition>,
     author: Author,
@@ -52,6 +54,7 @@ impl Ledger {
         let has_snapshots = may_have_snapshots && cx.plan.has(Feature::Snapshots);
         Self {
             has_snapshots,
+            executes_after_commit: cx.plan.has(Feature::Overload),
             on_step_down: if has_snapshots { cx.plan.on_step_down() } else { OnStepDown::Unknown },
             partitions: vec![Partition::default(); cx.plan.partitions],
             author: Author::new(run, cx.plan.partitions),
@@ -68,6 +71,13 @@ impl Ledger {
     }
 
     pub fn profile(&self, common: HostProfile, plan: &Plan) -> Option<HostProfile> {
+        if self.executes_after_commit {
+            return Some(HostProfile {
+                kind: HostKind::AfterCommit,
+                follows_at_once: true,
+                ..common
+            });
+        }
         let kind = HostKind::declared(self.on_step_down, plan.has(Feature::Pause));
         self.has_snapshots.then_some(HostProfile { kind, ..common })
     }
@@ -141,7 +151,8 @@ impl Ledger {
         }
         self.late_bursts = self.late_bursts.saturating_sub(1);
         let load = cx.plan.load;
-        for _ in 0..if cx.has_load { cx.random.within(1, load.burst) } else { 0 } {
+        let burst = load.burst + if cx.is_noisy { cx.plan.overload_burst } else { 0 };
+        for _ in 0..if cx.has_load { cx.random.within(1, burst) } else { 0 } {
             let is_full =
                 self.has_snapshots && self.partitions[partition].batch.len() >= load.batch;
             if is_full && !self.submit(partition, intakes, cx) || intakes.would_block(partition) {
@@ -160,8 +171,8 @@ impl Ledger {
         let print = LogPrint::of(&log);
         let effect = if self.can_undo() { Effect::NONE } else { self.speculation(&[print]) };
         let partition = &mut self.partitions[partition];
-        self.reads
-            .extend(print.name.filter(|_| self.has_snapshots).map(|it| (it, partition.table.slot)));
+        let has_read = self.has_snapshots && !self.executes_after_commit;
+        self.reads.extend(print.name.filter(|_| has_read).map(|it| (it, partition.table.slot)));
         partition.table.state = partition.table.state.then(effect);
         partition.batch.push((log, 0));
     }

@@ -1,4 +1,4 @@
-//! The two applications. Both execute a transaction before they submit its log.
+//! The two applications. Both normally execute a transaction before they submit its log.
 //!
 //! - `ledger.rs`, `table.rs`: a host without a watermark, whose partitions are independent
 //! - `bank/`: a host with a watermark, whose transfers span partitions and shards

@@ -85,11 +85,18 @@ table! {
         /// A timer thread makes promises, whether or not the host executes.
         Timer "timer" => often(350).rule(|it| only_if(it.has(Watermark) && !it.has(Cluster))),
         Formats "formats" => often(700).rule(|it| only_if(it.has(Watermark))),
-        Pause "pause-callback" => often(300).rule(|it| may_declare(it, &[])),
-        Reload "reload" => often(350).rule(|it| may_declare(it, &[])),
-        UndoOnRefusal "undo-on-refusal" => often(250).rule(|it| may_declare(it, &[Pause, Reload])),
-        SavesAsLeader "saves-as-leader" =>
-            often(300).rule(|it| may_declare(it, &[Pause, Reload, UndoOnRefusal])),
+        /// The ledger executes after the commit, and has back-pressure. While faults strike, it is
+        /// offered ten times as many small logs as it can apply.
+        Overload "overload" => often(120).rule(|it| may_declare(it, &[Careless])).apply(|plan, random| {
+            plan.log_us = random.scale(4_000, 20_000);
+            plan.overload_burst = 10 * plan.load.gap_us / plan.log_us;
+            (plan.load.log_bytes, plan.load.long_permille) = (random.pick(&[32, 100]), 0);
+        }),
+        Pause "pause-callback" => often(300).rule(|it| may_declare(it, &[Overload])),
+        Reload "reload" => often(350).rule(|it| may_declare(it, &[Overload])),
+        UndoOnRefusal "undo-on-refusal" => often(250).rule(|it| may_declare(it, &[Overload, Pause, Reload])),
+        SavesAsLeader "saves-as-leader" => often(300)
+            .rule(|it| always_if(it.has(Overload)).or(may_declare(it, &[Pause, Reload, UndoOnRefusal]))),
         LiveScan "live-scan" => often(500).rule(|it| only_if(it.has(Watermark) && it.has(Snapshots))),
         Capture "capture" => often(300).rule(|it| only_if(it.has(Snapshots) && !it.has(LiveScan))),
         Digests "digests" =>
@@ -154,7 +161,7 @@ table! {
         Learners "learners" =>
             often(250).apply(|plan, random| plan.learners = random.pick(&[1, 1, 1, 2])),
         /// Some processes run the first release, which speaks only level 0.
-        FirstRelease "first-release" => often(100).rule(|it| only_if(!it.has_any(&[Watermark, Careless]))),
+        FirstRelease "first-release" => often(100).rule(|it| only_if(!it.has_any(&[Watermark, Careless, Overload]))),
         /// Some processes run an earlier release, or have `raft.level_max`.
         EarlierReleases "earlier-releases" => often(200),
         /// Some hosts have no watermark yet.

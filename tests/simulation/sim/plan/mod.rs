@@ -172,6 +172,9 @@ pub struct Plan {
     pub disk_us: u64,
     pub apply_us: u64,
     pub table_us: u64,
+    /// During an overload: the average time to apply one log, and the further logs in a burst.
+    pub log_us: u64,
+    pub overload_burst: u64,
     /// How long faults strike, and the longest time between two of them.
     pub faults_ms: u64,
     pub fault_gap_ms: u64,
@@ -223,6 +226,8 @@ impl Plan {
             disk_us: 500,
             apply_us: 100,
             table_us: 20_000,
+            log_us: 0,
+            overload_burst: 0,
             faults_ms: 0,
             fault_gap_ms: 1_000,
             mistake: None,
@@ -250,6 +255,7 @@ impl Plan {
                 commit_wait_us: random.pick(&[0, 1_000, 10_000, 50_000]),
                 pause_timeout_ms: random.pick(&[500, 1_000]),
                 check_interval_ms: 0,
+                apply_backlog_ms: fixed.timing.apply_backlog_ms,
             },
             limits: Limits {
                 log_tail_bytes: usize::MAX,

@@ -90,7 +90,7 @@ table! {
             &[
                 (Disks, 1_000), (MixedDisks, 0), (Snapshots, 1_000), (SmallLog, 1_000), (Watermark, 0),
                 (UndoOnRefusal, 0), (SavesAsLeader, 0), (FewVoters, 0), (FirstRelease, 0), (Preferred, 0),
-                (Learners, 0), (EarlierReleases, 0),
+                (Learners, 0), (EarlierReleases, 0), (Overload, 0),
             ],
             &[(LoneAdoption, 1_000)],
             50,

@@ -2,6 +2,7 @@
 //! real snapshot store.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
 use mako_raft::ids::{LogIndex, PartitionId, Slot};
 use mako_raft::replica::driver::Results;
@@ -64,6 +65,11 @@ struct Worker {
     /// The callbacks have returned through this slot, and the replica knows that through `told`.
     done: Slot,
     told: Slot,
+    /// During an overload, the logs after `done` whose time has passed. The host's data changes
+    /// with the last log of their entry.
+    finished_logs: u64,
+    /// When the first and the latest of such logs were finished.
+    busy_us: Option<Range<u64>>,
     /// Its callback does not return.
     is_blocked: bool,
 }
@@ -164,6 +170,10 @@ impl Applier {
             if std::mem::replace(&mut worker.told, worker.done) < worker.done {
                 replica.delivered(partition_id(partition), worker.done);
             }
+            if worker.finished_logs > 0 {
+                replica
+                    .delivered(partition_id(partition), Slot(worker.done.0 + worker.finished_logs));
+            }
         }
     }
 
@@ -192,6 +202,29 @@ impl Applier {
             && !self.has_met_cut
     }
 
+    pub fn queued_logs(&self, partition: usize) -> u64 {
+        let Worker { queue, finished_logs, .. } = &self.workers[partition];
+        queue.iter().map(|it| it.1.prints.len() as u64).sum::<u64>() - finished_logs
+    }
+
+    pub fn busy_us(&self, partition: usize) -> Option<&Range<u64>> {
+        self.workers[partition].busy_us.as_ref()
+    }
+
+    /// The time for one log has passed. Returns whether that completes the worker's first item.
+    pub fn finish_log(&mut self, partition: usize, now_us: u64) -> bool {
+        if !self.can_apply(partition) {
+            return false;
+        }
+        let Worker { queue, finished_logs, busy_us, .. } = &mut self.workers[partition];
+        let logs = queue[0].1.prints.len() as u64;
+        if logs > 0 {
+            *finished_logs += 1;
+            busy_us.get_or_insert(now_us..now_us).end = now_us;
+        }
+        *finished_logs == logs
+    }
+
     pub fn run_worker(&mut self, partition: usize, host: &mut Host, cx: &mut Context) -> Checked {
         let front = self.workers[partition].queue.front().map(|(item, ..)| item);
         self.has_met_cut |= !host.has_watermark()
@@ -206,6 +239,7 @@ impl Applier {
         // Only a host with a watermark is stopped before it gets the logs of the next leader.
         let overlaps = !delivery.executed_here && host.has_watermark() && host.is_bank_executing();
         ensure(!overlaps, NO_OVERLAP, place)?;
+        worker.finished_logs = 0;
         worker.done.0 += u64::from(delivery.body.logs());
         self.floor.applied(partition, &contents.batches.concat(), delivery.cut)?;
         let is_scanning = self.jobs.values().any(HostJob::uses_database);

@@ -6,8 +6,10 @@ use bytes::BytesMut;
 use mako_raft::ids::Level;
 use mako_raft::replica::output::Gate;
 use mako_raft::replica::payload::codec::Encoder;
-use mako_raft::replica::payload::{compress, timed_fragments, Chunk, ChunkWriter, Origin};
-use mako_raft::replica::Replica;
+use mako_raft::replica::payload::{
+    compress, timed_fragments, Chunk, ChunkWriter, Origin, PER_LOG_BYTES,
+};
+use mako_raft::replica::{Allowance, Amount, Replica};
 use mako_raft::types::link::Compression;
 use mako_raft::types::snapshot::RefusalKind;
 
@@ -19,6 +21,8 @@ use crate::sim::world::Context;
 
 /// The runtime skips short chunks, and those of a partition that has not shrunk lately.
 const COMPRESSED_PERMILLE: u64 = 700;
+/// With back-pressure. It is scaled down like the limits that it counts against.
+pub const RECEIPT_BYTES: usize = 16;
 
 struct Queued {
     chunk: Chunk,
@@ -30,6 +34,8 @@ struct Queued {
 struct Queue {
     sealed: VecDeque<Queued>,
     open: Option<ChunkWriter>,
+    accepted: Amount,
+    allowance: Allowance,
 }
 
 pub struct Intakes {
@@ -84,7 +90,12 @@ impl Intakes {
 
     pub fn would_block(&self, partition: usize) -> bool {
         let is_full = self.account.queued_bytes(partition) >= self.queue_bytes;
-        !self.is_closed() && (self.gate == Gate::Hold || is_full)
+        !self.is_closed() && (self.gate == Gate::Hold || is_full || !self.is_allowed(partition))
+    }
+
+    pub fn is_allowed(&self, partition: usize) -> bool {
+        let Queue { accepted, allowance, .. } = self.queues[partition];
+        allowance.admits(accepted, || 0)
     }
 
     /// The next log is refused whatever the gate says, as one that is too long would be.
@@ -121,6 +132,8 @@ impl Intakes {
     fn push(&mut self, partition: usize, log: &[u8], timestamp: u64, cx: &mut Context) {
         self.account.accepted(partition, LogPrint::of(log), cx.now());
         cx.count(Count::Accepted);
+        let accepted = &mut self.queues[partition].accepted;
+        *accepted = accepted.plus(Amount::one_log(log.len() + PER_LOG_BYTES));
         self.highest_timestamp = self.highest_timestamp.max(timestamp);
         let (origin, id, most) = (self.origin, partition_id(partition), self.fragment_bytes);
         let fits = |open: &ChunkWriter| {
@@ -148,7 +161,10 @@ impl Intakes {
         }
     }
 
-    fn enqueue(&mut self, partition: usize, chunk: Chunk, cx: &mut Context) {
+    fn enqueue(&mut self, partition: usize, mut chunk: Chunk, cx: &mut Context) {
+        if cx.plan.has(Feature::Overload) {
+            chunk.queued_bytes += chunk.logs as usize * RECEIPT_BYTES;
+        }
         let is_compressing =
             self.compresses && !chunk.is_promise() && cx.random.chance(COMPRESSED_PERMILLE);
         self.compressing += usize::from(is_compressing);
@@ -204,6 +220,12 @@ impl Intakes {
 
     pub fn set_gate(&mut self, gate: Gate) {
         self.gate = gate;
+    }
+
+    pub fn set_allowances(&mut self, replica: &Replica) {
+        for (partition, queue) in self.queues.iter_mut().enumerate() {
+            queue.allowance = replica.allowance(partition_id(partition)).unwrap_or_default();
+        }
     }
 
     pub fn set_level(&mut self, level: Level) {

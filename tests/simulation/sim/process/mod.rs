@@ -178,6 +178,9 @@ impl Process {
         if cx.plan.has(Feature::Compression) {
             replica.request_compression();
         }
+        if cx.plan.has(Feature::Overload) {
+            replica.enable_back_pressure(intake::RECEIPT_BYTES);
+        }
         let mut threads = Threads::new(id, Origin { process: me, run }, host, launch.store, cx);
         threads.log_bytes = machine.has_disk.then(|| machine.disk().log_bytes());
         let name = machine.effective_name();
@@ -326,7 +329,8 @@ impl Process {
             || is_to_be_announced
             || threads.intakes.has_queued_logs()
             || replica.waits_for_deliveries()
-            || replica.read_awaits_delivery();
+            || replica.read_awaits_delivery()
+            || replica.submitters_await_delivery();
         threads.needs_turn = !self.inbox.is_empty()
             || replica.has_work()
             || threads.intakes.has_wanted_logs(replica)

@@ -277,6 +277,8 @@ impl Threads {
     /// How long the thread's next step takes.
     fn delay_us(&mut self, thread: Thread, defects: &Defects, cx: &mut Context) -> u64 {
         let late_us = 2_000 * cx.plan.timing.pause_timeout_ms;
+        let replays_slowly = defects.replay_us.is_some() && !self.intakes.account.announced;
+        let log_us = cx.log_us(defects) * if replays_slowly { 3 } else { 1 };
         let (shortest_us, longest_us) = match thread {
             Thread::Timer | Thread::EventLoop => {
                 (0, if self.host.bank().is_some() { 300 } else { 60 })
@@ -297,6 +299,7 @@ impl Threads {
             Thread::Promises => (100, 8_000),
             Thread::Worker(_) => (cx.plan.load.gap_us / 32, cx.plan.load.gap_us),
             Thread::ApplyWorker(_) if cx.host_fails(1) => (1, late_us),
+            Thread::ApplyWorker(_) if log_us > 0 => (log_us / 2, log_us + log_us / 2),
             Thread::ApplyWorker(_) => match defects.replay_us {
                 Some(us) if !self.intakes.account.announced => (1, us),
                 // Followers could never catch up with such a load.
@@ -318,7 +321,11 @@ impl Threads {
                 host.bank_mut().expect("only the bank has a timer").run_timer(intakes, cx)
             }
             Thread::Worker(partition) => host.work(partition, intakes, cx),
-            Thread::ApplyWorker(partition) => return applier.run_worker(partition, host, cx),
+            Thread::ApplyWorker(partition) => {
+                if cx.log_us(defects) == 0 || applier.finish_log(partition, cx.now()) {
+                    return applier.run_worker(partition, host, cx);
+                }
+            }
             Thread::Job(job) => return applier.run_job(job, host, defects, results, cx),
             Thread::Timer | Thread::EventLoop | Thread::LogWriter | Thread::Store => {
                 unreachable!("the world runs {thread:?}")

@@ -211,6 +211,11 @@ impl Context {
         self.is_noisy && self.plan.has(Feature::FaultyHosts) && self.random.chance(permille)
     }
 
+    /// The average time to apply one log, or 0 if the logs of an entry are applied together.
+    pub fn log_us(&self, defects: &super::machine::Defects) -> u64 {
+        defects.log_us.unwrap_or(if self.is_noisy { self.plan.log_us } else { 0 })
+    }
+
     /// A line of the trace about the whole world.
     pub fn note(&mut self, line: impl FnOnce() -> String) {
         self.trace.world(self.schedule.now, line);

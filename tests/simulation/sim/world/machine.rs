@@ -100,6 +100,8 @@ pub struct Defects {
     pub fails_next_write: bool,
     /// Replaying one entry takes up to this long.
     pub replay_us: Option<u64>,
+    /// Replaces the plan's time to apply one log during an overload.
+    pub log_us: Option<u64>,
     pub saves_fail: bool,
     pub saves_hang: bool,
     pub loads_fail: bool,

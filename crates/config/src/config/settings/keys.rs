@@ -138,6 +138,13 @@ pub const KEYS: &[Key] = &[
         kind: Kind::Time { min: 0, max: HOUR_MS, field: |settings| &mut settings.submit_wait_ms },
     },
     Key {
+        name: "apply_backlog_ms",
+        default: "1000",
+        about: "How much work a leader [accepts](shard-api.md#back-pressure) from a `Shard` host that executes \
+                after the commit, as the time needed to apply it. 0 turns this limit off.",
+        kind: Kind::Time { min: 0, max: HOUR_MS, field: |settings| &mut settings.apply_backlog_ms },
+    },
+    Key {
         name: "busy_poll_us",
         default: "60",
         about: "How long a busy event loop polls for work before it sleeps. 0 turns polling off.",

@@ -73,6 +73,8 @@ pub struct Settings {
     pub drain_ms: u64,
     /// How long a submission waits at a full queue.
     pub submit_wait_ms: u64,
+    /// A leader accepts as many logs as the shard can apply in this time; 0 turns that limit off.
+    pub apply_backlog_ms: u64,
     /// The longest that a replica's event loop looks for work before it sleeps, in microseconds.
     pub busy_poll_us: u64,
     /// Who should lead.
@@ -247,6 +249,7 @@ impl Default for Settings {
             slow_member_ms: 0,
             drain_ms: 0,
             submit_wait_ms: 0,
+            apply_backlog_ms: 0,
             busy_poll_us: 0,
             preferred_leader: PreferredLeader::Designated,
             asks_for_groups: false,

@@ -36,6 +36,7 @@ fn the_defaults_are_those_of_the_contract() {
         slow_member_ms: 5_000,
         drain_ms: 5_000,
         submit_wait_ms: 30_000,
+        apply_backlog_ms: 1_000,
         busy_poll_us: 60,
         preferred_leader: PreferredLeader::Designated,
         asks_for_groups: false,
@@ -75,7 +76,7 @@ fn the_defaults_are_those_of_the_contract() {
 #[test]
 fn every_key_of_the_table_can_be_given_in_the_file() {
     let text = "  tick_ms: 5\n  heartbeat_ms: 25\n  election_ms: 150\n  fast_failover: off\n  compression: ZSTD\n  shard_name: prod.orders\n  bootstrap: manual\n  form_wait_ms: 0\n  absent_ms: 10000\n  \
-                slow_member_ms: 100\n  drain_ms: 1\n  submit_wait_ms: 2\n  busy_poll_us: 0\n  preferred_leader: s202\n  grouping: partition\n  \
+                slow_member_ms: 100\n  drain_ms: 1\n  submit_wait_ms: 2\n  apply_backlog_ms: 3\n  busy_poll_us: 0\n  preferred_leader: s202\n  grouping: partition\n  \
                 election_codes: {first: null, gained: 0, lost: ~}\n  queue_bytes: 1MiB\n  log_memory_bytes: 2 GiB\n  \
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  link_bytes_per_s: 3 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
                 listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  status_text: false\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
@@ -101,6 +102,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         slow_member_ms: 100,
         drain_ms: 1,
         submit_wait_ms: 2,
+        apply_backlog_ms: 3,
         busy_poll_us: 0,
         preferred_leader: PreferredLeader::Site(SiteId(4)),
         asks_for_groups: true,

@@ -87,6 +87,8 @@ pub struct Dispatcher {
     floor: ReplayFloor,
     origin: Origin,
     memory_limit: usize,
+    /// The receipts of committed logs that are not applied yet.
+    receipt_bytes: usize,
     /// A read of the backlog has failed, and waits for the next tick.
     is_postponed: bool,
 }
@@ -103,6 +105,7 @@ impl Dispatcher {
             floor: ReplayFloor::default(),
             origin: config.origin(),
             memory_limit,
+            receipt_bytes: 0,
             is_postponed: false,
         }
     }
@@ -144,6 +147,14 @@ impl Dispatcher {
 
     pub fn delivered(&mut self, partition: PartitionId, slot: Slot) {
         self.streams.delivered(partition, slot);
+    }
+
+    /// The last slot of `partition` that the host has applied, and the number of logs that wait for
+    /// it in the apply worker and in the backlog.
+    pub fn progress(&self, partition: PartitionId) -> (Slot, u64) {
+        let [head, dispatched] = [self.head(), &self.streams].map(|it| it.last_slot(partition).0);
+        let (delivered, queued) = self.streams.progress(partition);
+        (delivered, queued + head.saturating_sub(dispatched))
     }
 
     /// While entries are read back, notices apply workers that are blocked.
@@ -190,7 +201,11 @@ impl Dispatcher {
 
     pub fn memory(&self, node: Option<&Node>) -> Usage {
         let log = node.map_or(0, |node| node.log().bytes());
-        Usage::new(self.memory_limit, log, self.streams.unshared_bytes())
+        Usage::new(self.memory_limit, log, self.streams.unshared_bytes() + self.receipt_bytes)
+    }
+
+    pub fn set_receipt_bytes(&mut self, bytes: usize) {
+        self.receipt_bytes = bytes;
     }
 
     /// The entries up to here may leave memory. The leader allows it up to `droppable`.

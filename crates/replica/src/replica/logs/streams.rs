@@ -355,6 +355,16 @@ impl Streams {
         }
     }
 
+    pub fn last_slot(&self, partition: PartitionId) -> Slot {
+        self.streams.get(&partition).map_or(Slot(0), |stream| stream.last_slot)
+    }
+
+    /// The last delivered slot of `partition`, and the number of logs that its apply worker still has.
+    pub fn progress(&self, partition: PartitionId) -> (Slot, u64) {
+        let Some(Stream { delivered, held, .. }) = self.streams.get(&partition) else { return (Slot(0), 0) };
+        (*delivered, held.back().map_or(0, |last| last.last_slot.0.saturating_sub(delivered.0)))
+    }
+
     /// What all apply workers hold.
     pub fn held_bytes(&self) -> usize {
         self.held_bytes

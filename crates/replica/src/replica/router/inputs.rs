@@ -98,6 +98,7 @@ impl Replica {
 
     fn tick_member(&mut self, elapsed_ms: u64) {
         self.callbacks.tick(self.dispatcher.streams().oldest_held(), elapsed_ms);
+        self.tick_pressure(elapsed_ms);
         self.transfer.set_round_trip_ms(self.peers.round_trip_ms());
         let logs_wait = self.outbox.undecided_logs() > 0 || !self.host.is_announced();
         let (view, now) = (shard_view!(self), self.now());
@@ -422,6 +423,14 @@ impl Replica {
         // An idle host repeats its promises, which must not fill the log.
         if is_promise && chunk.timestamp() <= Some(committed()) {
             return;
+        }
+        if let Some(pressure) = &mut self.pressure {
+            pressure.submitted(
+                chunk.partition,
+                chunk.logs,
+                chunk.queued_bytes,
+                self.clock.moment(),
+            );
         }
         self.outbox.push(chunk);
         if !is_promise && self.host.log_accepted() && self.policy().expects_no_submissions() {

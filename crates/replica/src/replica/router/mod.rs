@@ -5,6 +5,7 @@
 //! - `turn.rs`: [`Replica::advance`], which runs raft-rs and applies the committed entries
 //! - `control.rs`: proposes and applies the control entries
 //! - `memory.rs`: which entries leave memory, and when
+//! - `pressure.rs`: how many logs the intakes may accept
 //! - `leadership.rs`: elections, leadership transfer and changes of role
 //! - `drain.rs`: drains, and their grants
 //! - `links.rs`: which links work, and where leadership should therefore be
@@ -35,6 +36,7 @@ mod lineage;
 mod links;
 mod membership;
 mod memory;
+mod pressure;
 mod readiness;
 mod snapshots;
 mod turn;
@@ -71,6 +73,7 @@ use super::milestone::Milestone;
 use super::node::Node;
 use super::output::{Event, Outputs, PeerView, Role, Severity, Status, WaitsFor};
 use super::phase::Phase;
+use super::pressure::Pressure;
 use super::reads::Barriers;
 use super::replication::{reports, Reporter};
 use super::snapshot::{Compactor, Policy, Restart, Snapshots};
@@ -79,6 +82,7 @@ use super::timing::callback_monitor::CallbackMonitor;
 use super::timing::clock::Clock;
 use super::timing::disk_monitor::DiskMonitor;
 use super::timing::link_monitor::LinkMonitor;
+use super::timing::marks::Marks;
 use super::timing::own_progress::OwnProgress;
 use super::transfer::{Drain, Setbacks, Transfer, TransferRequests};
 
@@ -155,6 +159,9 @@ pub struct Replica {
     callbacks: CallbackMonitor,
     own_progress: OwnProgress,
     links: LinkMonitor,
+    commit_marks: Marks,
+    /// Only for a host that executes after the commit and gets receipts.
+    pressure: Option<Pressure>,
     outbox: Outbox,
     dispatcher: Dispatcher,
     history: History,
@@ -213,6 +220,8 @@ impl Replica {
             callbacks: CallbackMonitor::default(),
             own_progress: OwnProgress::default(),
             links: LinkMonitor::default(),
+            commit_marks: Marks::default(),
+            pressure: None,
             outbox: Outbox::new(&config.partitions),
             dispatcher: Dispatcher::new(&config),
             history: History::new(config.spill.take()),
@@ -254,6 +263,7 @@ impl Replica {
             host_format: self.host_format(),
             cluster,
             voters_on_disk: self.voters_on_disk(),
+            backlog_cause: self.backlog_cause(),
             own_shortfall: self.own_shortfall(),
             leader_accepts_logs: self.leader_accepts_logs(),
             is_announced: self.host.is_announced(),

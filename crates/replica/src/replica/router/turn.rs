@@ -81,6 +81,7 @@ impl Replica {
         self.report_to_cluster();
         self.direct_host();
         self.update_replay_floor();
+        self.update_pressure();
         self.flush(out);
         if let Some(node) = self.node().filter(|_| cfg!(debug_assertions)) {
             self.dispatcher.validate(node);
@@ -181,6 +182,12 @@ impl Replica {
         decide(&mut self.outbox, &mut decided);
         if self.outbox.take_untimed_loss() {
             self.give_up_undo("a log without a timestamp was lost");
+        }
+        if let Some(pressure) = &mut self.pressure {
+            let (index, now) = (self.dispatcher.head().applied(), self.clock.moment());
+            for outcome in &decided {
+                pressure.decided(outcome.partition, outcome.logs, index, now);
+            }
         }
         let has_lost = self.dispatcher.settle(decided.drain(..), &mut self.out);
         self.outbox.keep_buffer(decided);

@@ -89,7 +89,7 @@ fn a_follower_without_credit_is_sent_no_entries(plan: Plan) {
     let mut shard = plan.start();
     let [leader, _, hung] = shard.roles();
     shard[hung].tell("hold_apply=1");
-    shard.wait("the end of the credit", || {
+    shard.wait("a backlog", || {
         shard[hung].report().replica.is_some_and(|it| it.waits_for == WaitsFor::Callbacks)
     });
     shard.await_commits(2 * MIB);

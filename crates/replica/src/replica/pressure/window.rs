@@ -1,0 +1,162 @@
+//! How much of one partition a replica can apply within the horizon, `raft.apply_backlog_ms`.
+//!
+//! Each applied log gives a rate: what was applied since its submission, over that time. The rate is
+//! a lower bound, and so can always widen the window. It narrows the window only if the log has
+//! waited after its commit, because the host was then applying as fast as it could.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use super::allowance::Amount;
+use crate::ids::Time;
+
+/// The window before any measurement.
+pub const INITIAL: Amount = Amount { logs: 128, bytes: 32 << 10 };
+/// A rate is measured over at least this fraction of the horizon. The window thus grows by about
+/// this factor in a round trip, and only as far as the load has tested the host.
+const GROWTH: u64 = 8;
+/// Beyond this number, neighbouring batches are merged.
+const BATCHES_MAX: usize = 512;
+
+/// How much had been applied at some time.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reading {
+    at: Time,
+    applied: Amount,
+    /// How long the host had by then been working on logs that `applied` does not include.
+    head_start_us: u64,
+}
+
+/// Committed logs that are not applied yet.
+#[derive(Clone, Debug)]
+pub struct Batch {
+    /// The total of these logs and all earlier ones.
+    pub total: Amount,
+    /// The replica's position before and after it has applied them.
+    pub positions: Range<u64>,
+    pub submitted: Reading,
+    pub committed_at: Time,
+}
+
+/// How the progress of a replica is judged.
+#[derive(Clone, Copy)]
+pub struct Rule {
+    pub horizon_us: u64,
+    /// How much later than the leader's own progress this is seen.
+    pub delay_us: u64,
+    pub may_narrow: bool,
+}
+
+pub struct Window {
+    size: Amount,
+    batches: VecDeque<Batch>,
+    /// The total before the first batch.
+    passed: Amount,
+    applied: Amount,
+    progressed_at: Time,
+    /// No rate is measured across this reading.
+    resumed: Reading,
+    /// Whether the last applied log had waited, or `None` before the first.
+    is_slow: Option<bool>,
+}
+
+impl Window {
+    /// Takes the logs up to `total` as applied.
+    pub fn after(total: Amount) -> Self {
+        Self {
+            size: INITIAL,
+            batches: VecDeque::new(),
+            passed: total,
+            applied: total,
+            progressed_at: Time(0),
+            resumed: Reading::default(),
+            is_slow: None,
+        }
+    }
+
+    pub fn applied(&self) -> Amount {
+        self.applied
+    }
+
+    pub fn limit(&self) -> Amount {
+        self.applied.plus(self.size)
+    }
+
+    pub fn is_measured(&self) -> bool {
+        self.is_slow.is_some()
+    }
+
+    pub fn is_slow(&self) -> bool {
+        self.is_slow == Some(true)
+    }
+
+    pub fn has_backlog(&self) -> bool {
+        !self.batches.is_empty()
+    }
+
+    pub fn reading(&self, now: Time) -> Reading {
+        let began = self.batches.front().map_or(now, |it| it.committed_at.max(self.progressed_at));
+        Reading { at: now, applied: self.applied, head_start_us: now.0 - began.0 }
+    }
+
+    /// The host was blocked until now, which says nothing about the cost of its logs.
+    pub fn resume(&mut self, now: Time) {
+        self.progressed_at = now;
+        self.resumed = self.reading(now);
+    }
+
+    pub fn push(&mut self, batch: Batch) {
+        if self.batches.len() == BATCHES_MAX {
+            for pair in 0..BATCHES_MAX / 2 {
+                let (first, second) = (&self.batches[2 * pair], &self.batches[2 * pair + 1]);
+                let positions = first.positions.start..second.positions.end;
+                self.batches[pair] = Batch { total: second.total, positions, ..*first };
+            }
+            self.batches.truncate(BATCHES_MAX / 2);
+        }
+        self.batches.push_back(batch);
+    }
+
+    /// The replica has reached `position`. Returns whether it has applied further logs.
+    pub fn advance(&mut self, position: u64, rule: Rule, now: Time) -> bool {
+        let (before, mut latest) = (self.applied, None);
+        while let Some(batch) = self.batches.front().filter(|it| it.positions.start < position) {
+            latest = Some((batch.submitted, batch.committed_at));
+            let Range { start, end } = batch.positions;
+            if position < end {
+                let part = batch.total.minus(self.passed).scaled(position - start, end - start);
+                self.applied = self.applied.at_least(self.passed.plus(part));
+                break;
+            }
+            (self.passed, self.applied) = (batch.total, batch.total);
+            self.batches.pop_front();
+        }
+        let Some((submitted, committed_at)) = latest.filter(|_| self.applied != before) else {
+            return false;
+        };
+        self.progressed_at = now;
+        let since = if submitted.at < self.resumed.at { self.resumed } else { submitted };
+        self.measure(since, committed_at.max(since.at), rule, now);
+        true
+    }
+
+    fn measure(&mut self, since: Reading, committed_at: Time, rule: Rule, now: Time) {
+        let Rule { horizon_us, delay_us, may_narrow } = rule;
+        let (elapsed_us, shortest_us) = (now.0 - since.at.0, horizon_us / GROWTH);
+        let waited_us = (now.0 - committed_at.0).saturating_sub(delay_us);
+        let is_slow = may_narrow && waited_us >= shortest_us;
+        // The window also covers the time for which this host is not to blame. That has a limit,
+        // because whatever has gathered during a stall may commit at once.
+        let transit_us = if is_slow { committed_at.0 - since.at.0 } else { elapsed_us };
+        let span_us = horizon_us + delay_us + transit_us.min(horizon_us);
+        let took_us = (since.head_start_us + elapsed_us).max(shortest_us);
+        let size = self.applied.minus(since.applied).scaled(span_us, took_us);
+        let least = match is_slow {
+            false => self.size,
+            // One late log of a lightly loaded host is little evidence.
+            true if waited_us <= horizon_us => self.size.at_most(INITIAL),
+            true => Amount::one_log(1),
+        };
+        (self.size, self.is_slow) = (size.at_least(least), Some(is_slow));
+    }
+}

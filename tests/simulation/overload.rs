@@ -1,0 +1,98 @@
+//! Clients offer ten times as many small logs as the hosts can apply.
+
+use mako_raft::replica::output::WaitsFor;
+
+use crate::script::{process, serving, status, step_until};
+use crate::sim::checks::backlog::IS_BOUNDED;
+use crate::sim::checks::Checked;
+use crate::sim::plan::Feature::{Discovery, Overload, SavesAsLeader, Snapshots};
+use crate::sim::plan::Plan;
+use crate::sim::world::{MachineId, World};
+
+const LOG_US: u64 = 5_000;
+
+/// The load is about 2,000 logs a second.
+fn plan(log_us: u64, round_trip_ms: u64) -> Plan {
+    let mut plan = Plan::fixed(1, &[Snapshots, Overload, SavesAsLeader, Discovery]);
+    (plan.load.gap_us, plan.load.burst, plan.load.batch) = (20_000, 1, 5);
+    let latency_us = (500 * round_trip_ms, 500 * round_trip_ms + 100);
+    Plan { log_us, overload_burst: 40, latency_us, ..plan }
+}
+
+fn backlog_ms(world: &World, machine: MachineId) -> u64 {
+    process(world, machine).applier.queued_logs(0) * LOG_US / 1_000
+}
+
+fn accepted_in(world: &mut World, ms: u64) -> u64 {
+    let before = process(world, 0).account().totals.accepted;
+    world.run_ms(ms).unwrap();
+    process(world, 0).account().totals.accepted - before
+}
+
+#[track_caller]
+fn assert_prompt_failover(world: &mut World) {
+    world.kill(0, "the script");
+    let killed_us = world.now();
+    let ms = step_until(world, 10_000, |it| it.has_served_since(killed_us + 1));
+    assert!(ms <= 2_000, "{ms} ms");
+}
+
+#[test]
+fn a_burst_on_a_cold_shard_does_not_delay_a_failover() -> Checked {
+    for round_trip_ms in [1, 50] {
+        let mut world = serving(plan(LOG_US, round_trip_ms))?;
+        world.run_ms(2_000)?;
+        let logs = accepted_in(&mut world, 3_000);
+        assert!((520..700).contains(&logs), "{logs}");
+        for machine in 0..3 {
+            assert_eq!(status(&world, machine).backlog_cause, Some(WaitsFor::Callbacks));
+        }
+        assert!(status(&world, 1).leader_accepts_logs);
+        assert_prompt_failover(&mut world);
+    }
+    Ok(())
+}
+
+#[test]
+fn the_check_fails_if_the_setting_is_off() {
+    let mut plan = plan(LOG_US, 1);
+    plan.timing.apply_backlog_ms = 0;
+    assert_eq!(serving(plan).err().map(|it| it.check), Some(IS_BOUNDED));
+}
+
+#[test]
+fn cheap_logs_that_turn_slow_narrow_the_window_until_they_are_cheap_again() -> Checked {
+    let mut world = serving(plan(0, 1))?;
+    world.cx.plan.log_us = LOG_US;
+    world.run_ms(3_000)?;
+    assert!((500..1_300).contains(&backlog_ms(&world, 0)), "{}", backlog_ms(&world, 0));
+    world.cx.plan.log_us = 0;
+    world.run_ms(1_000)?;
+    assert!(accepted_in(&mut world, 1_000) > 1_500);
+    assert_eq!(status(&world, 0).backlog_cause, None);
+    Ok(())
+}
+
+#[test]
+fn the_quickest_follower_sets_the_pace() -> Checked {
+    let mut world = serving(plan(0, 1))?;
+    world.machines[2].defects.log_us = Some(LOG_US);
+    assert!(accepted_in(&mut world, 2_000) > 3_000);
+    world.machines[1].defects.log_us = Some(LOG_US);
+    world.run_ms(6_000)?;
+    assert!(backlog_ms(&world, 1) < 1_300, "{}", backlog_ms(&world, 1));
+    assert!(accepted_in(&mut world, 2_000) > 340);
+    assert_eq!(status(&world, 0).backlog_cause, Some(WaitsFor::SlowMember));
+    assert_prompt_failover(&mut world);
+    Ok(())
+}
+
+#[test]
+fn a_long_link_does_not_throttle_a_cheap_host() -> Checked {
+    let mut world = serving(Plan { overload_burst: 120, ..plan(0, 50) })?;
+    for _ in 0..1_000 {
+        world.run_ms(1)?;
+        assert!(!process(&world, 0).intakes.would_block(0));
+    }
+    Ok(())
+}
