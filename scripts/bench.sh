@@ -6,6 +6,7 @@
 #   scripts/bench.sh --report               regenerates the page, and prints the goals and all cells between regions
 #   scripts/bench.sh --stale                lists the saved results that predate a change to the library
 #   scripts/bench.sh --tls                  compares the library's TLS record layer with that of rustls
+#   scripts/bench.sh --service [OPTION]...  measures small logs on a Shard host, and its failover under overload
 #   scripts/bench.sh --against COMMIT [OPTION]...
 #                                           compares the work tree with a commit in interleaved runs (options of
 #                                           `mako-raft-bench compare`); fails on a regression. --short screens one cell of each kind
@@ -167,6 +168,7 @@ case "${1-}" in
   -h | --help) sed -n '2,/^[^#]/ { s/^# \{0,1\}//p }' "$root_dir/scripts/bench.sh" ;;
   --long) build_bench . "$target" && exec "$bench" endure "${@:2}" ;;
   --tls) build_bench . "$target" && exec "$bench" tls "${@:2}" ;;
+  --service) build_bench . "$target" && exec "$bench" service "${@:2}" ;;
   --wan) wan "${@:2}" ;;
   --stale) build_bench . "$target" && exec "$bench" stale "${@:2}" ;;
   --report) build_bench . "$target" && exec "$bench" report docs "${@:2}" ;;

@@ -8,6 +8,7 @@ long_rust_tests=(
   profiles::a_calm_shard
   profiles::old_members_reach
   profiles::every_rare_situation
+  the_service_is_measured_
   page::the_page_
   remote::table::a_cluster_
   remote::table::a_shard_with_forwards_in_the_files

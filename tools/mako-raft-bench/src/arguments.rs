@@ -10,6 +10,7 @@ use crate::endure::EndureOptions;
 use crate::floor::{FloorKind, ReceiverOptions};
 use crate::node::NodeOptions;
 use crate::run_options::RunOptions;
+use crate::service::{ReplicaOptions, ServiceOptions};
 use crate::suite::SuiteOptions;
 use crate::wan::WanOptions;
 
@@ -73,6 +74,8 @@ pub enum Command {
         #[arg(default_value_t = 10)]
         count: usize,
     },
+    /// Measures small logs on a `Shard` host, and its failover under overload
+    Service(ServiceOptions),
     /// Kills a follower at 100 MB/s, restarts it after compaction, and kills the other follower a
     /// second later
     Comeback {
@@ -89,6 +92,9 @@ pub enum Command {
     /// A replica process, driven by lines on its standard input
     #[command(hide = true)]
     Node(NodeOptions),
+    /// A replica process of `service`
+    #[command(hide = true)]
+    ServiceReplica(ReplicaOptions),
     /// Continues a stopped process at the end of the input
     #[command(hide = true)]
     Watcher(WatcherOptions),

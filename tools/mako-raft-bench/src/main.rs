@@ -25,6 +25,7 @@ mod report;
 mod run;
 mod run_options;
 mod scratch;
+mod service;
 mod suite;
 #[cfg(feature = "tls")]
 mod tls;
@@ -91,6 +92,7 @@ fn obey(command: Command) -> Result<(), Wrong> {
         Command::Compare(options) => compare::run(&options)?,
         Command::Stale { folder } => print_stale(&folder)?,
         Command::Failover { count } => print_failovers(count)?,
+        Command::Service(options) => service::run(&options)?,
         Command::Comeback { count } => print_comebacks(count)?,
         Command::Soak { minutes } => print_soak(minutes)?,
         // Started by the above, one process each.
@@ -100,6 +102,7 @@ fn obey(command: Command) -> Result<(), Wrong> {
             env_logger::Builder::from_env(level).format_timestamp_micros().init();
             node::run(&options)?;
         }
+        Command::ServiceReplica(options) => service::run_replica(&options)?,
         Command::Watcher(options) => cluster::run_watcher(&options)?,
         Command::FloorReceiver(options) => floor::run_receiver(&options)?,
     }

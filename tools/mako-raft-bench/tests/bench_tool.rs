@@ -51,6 +51,12 @@ fn a_cell_is_a_line_for_people_and_a_line_of_json() {
 }
 
 #[test]
+fn the_service_is_measured_with_small_logs_and_through_a_failover() {
+    let text = printed(&["service", "--runs", "1", "--seconds", "1"]);
+    assert!(text.contains("small-logs: median ") && text.contains("failover: median "), "{text}");
+}
+
+#[test]
 fn a_floor_is_one_line() {
     for floor in ["latency 100", "hops 100", "bandwidth", "fresh", "threads 2"] {
         let words: Vec<&str> = ["floor"].into_iter().chain(floor.split(' ')).collect();

@@ -1,7 +1,7 @@
 //! Three replica processes on loopback, started for one measurement.
 
 mod replica;
-mod shard_file;
+pub mod shard_file;
 mod stopped;
 
 use std::path::{Path, PathBuf};

@@ -1,0 +1,184 @@
+//! An ordinary service: three processes with a `Shard` host, one partition and logs of 100 bytes.
+//!
+//! `replica.rs` is one of those processes, and also generates the load while it leads.
+
+mod replica;
+
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, Receiver};
+use std::time::Duration;
+use std::{env, fs, thread};
+
+use clap::{value_parser, Args, ValueEnum};
+
+use crate::clock::now_ns;
+use crate::cluster::shard_file::{self, PROCESSES};
+use crate::scratch::Scratch;
+use replica::Progress;
+pub use replica::{run as run_replica, ReplicaOptions};
+
+/// Without back-pressure, a failover takes nine times as long as the overload has lasted.
+const TIMEOUT: Duration = Duration::from_secs(120);
+const FAILOVER_GOAL_MS: f64 = 2_000.0;
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Cell {
+    /// The throughput with 4,096 outstanding logs, with and without raft.apply_backlog_ms
+    SmallLogs,
+    /// Kills the leader while clients offer ten times what apply can do, at 1 ms for each log
+    OverloadFailover,
+}
+
+#[derive(Args, Debug)]
+pub struct ServiceOptions {
+    /// The cells to measure
+    #[arg(value_name = "CELL", default_values = ["small-logs", "overload-failover"])]
+    cells: Vec<Cell>,
+    /// The number of runs of each cell, each with a new shard
+    #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
+    runs: u16,
+    /// The duration of the load in each run
+    #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
+    seconds: u16,
+    /// Gives the replicas data directories under this directory
+    #[arg(long, value_name = "DIR")]
+    durable: Option<PathBuf>,
+}
+
+/// Prints each run, and the medians. A missed goal is not an error.
+pub fn run(options: &ServiceOptions) -> Result<(), String> {
+    options.cells.iter().try_for_each(|cell| match cell {
+        Cell::SmallLogs => small_logs(options),
+        Cell::OverloadFailover => overload_failover(options),
+    })
+}
+
+fn small_logs(options: &ServiceOptions) -> Result<(), String> {
+    let measure = |backlog_ms: &str| {
+        let settings = [("apply_backlog_ms", backlog_ms.to_owned())];
+        let replicas = Replicas::start(options, &settings, &["--outstanding", "4096"])?;
+        replicas.serve(options.seconds).map(|(_, rate)| rate)
+    };
+    let (mut rates, mut ratios) = (Vec::new(), Vec::new());
+    for run in 1..=options.runs {
+        let (with, without) = (measure("1000")?, measure("0")?);
+        say!("small-logs, run {run}: {with:.0} logs/s; {without:.0} without the window");
+        rates.push(with);
+        ratios.push(100.0 * with / without);
+    }
+    let (rate, percent) = (median(rates), median(ratios));
+    say!("small-logs: median {rate:.0} logs/s, {percent:.0} % of the rate without the window");
+    Ok(())
+}
+
+fn overload_failover(options: &ServiceOptions) -> Result<(), String> {
+    let mut times = Vec::new();
+    for run in 1..=options.runs {
+        let mut replicas =
+            Replicas::start(options, &[], &["--apply-us", "1000", "--rate", "10000"])?;
+        let (leader, rate) = replicas.serve(options.seconds)?;
+        let killed_ns = now_ns();
+        replicas.kill(leader)?;
+        let (_, served) = replicas.first_progress(killed_ns)?;
+        let ms = (served.at_ns - killed_ns) as f64 / 1e6;
+        say!(
+            "overload-failover, run {run}: {rate:.0} logs/s; a new leader served after {ms:.0} ms"
+        );
+        times.push(ms);
+    }
+    let (longest, ms) = (times.iter().copied().fold(0.0, f64::max), median(times));
+    let verdict = if ms <= FAILOVER_GOAL_MS { "met" } else { "missed" };
+    say!(
+        "overload-failover: median {ms:.0} ms, longest {longest:.0} ms; the goal of \
+         {FAILOVER_GOAL_MS} ms is {verdict}"
+    );
+    Ok(())
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+/// The processes of one run. They also end with their input, if the benchmark is killed.
+struct Replicas {
+    processes: Vec<Child>,
+    /// What each prints, and `None` when it has exited.
+    lines: Receiver<(usize, Option<Progress>)>,
+    killed: Option<usize>,
+    scratch: Scratch,
+}
+
+impl Replicas {
+    fn start(
+        options: &ServiceOptions,
+        settings: &[(&str, String)],
+        load: &[&str],
+    ) -> Result<Self, String> {
+        let ((sender, lines), scratch) =
+            (mpsc::channel(), Scratch::new(options.durable.as_deref())?);
+        let mut replicas = Self { processes: Vec::new(), lines, killed: None, scratch };
+        let (file, mut settings) = (replicas.scratch.path().join("shard.yml"), settings.to_vec());
+        settings.extend([("log_memory_bytes", "256MiB".into()), ("control_socket", "off".into())]);
+        fs::write(&file, shard_file::text(1, &settings)?)
+            .map_err(|error| format!("{}: {error}", file.display()))?;
+        for (number, name) in PROCESSES.into_iter().enumerate() {
+            let data = options.durable.is_some().then(|| replicas.scratch.path().join(name));
+            let mut child = spawn(&file, name, data, load)
+                .map_err(|error| format!("cannot start {name}: {error}"))?;
+            let (output, sender) = (child.stdout.take().expect("it is piped"), sender.clone());
+            replicas.processes.push(child);
+            thread::spawn(move || {
+                let lines = BufReader::new(output).lines().map_while(Result::ok);
+                let progress = lines.map(|line| serde_json::from_str(&line).ok());
+                progress.chain([None]).try_for_each(|it| sender.send((number, it)))
+            });
+        }
+        Ok(replicas)
+    }
+
+    /// Returns the last leader, and the logs per second.
+    fn serve(&self, seconds: u16) -> Result<(usize, f64), String> {
+        let (_, first) = self.first_progress(0)?;
+        let end_ns = first.at_ns + u64::from(seconds) * 1_000_000_000;
+        let (leader, last) = self.first_progress(end_ns)?;
+        let logs = last.slot.saturating_sub(first.slot);
+        Ok((leader, logs as f64 * 1e9 / (last.at_ns - first.at_ns) as f64))
+    }
+
+    fn kill(&mut self, process: usize) -> Result<(), String> {
+        self.killed = Some(process);
+        let result = self.processes[process].kill();
+        result.map_err(|error| format!("cannot kill {}: {error}", PROCESSES[process]))
+    }
+
+    fn first_progress(&self, since_ns: u64) -> Result<(usize, Progress), String> {
+        loop {
+            let line = self.lines.recv_timeout(TIMEOUT);
+            match line.map_err(|_| format!("no replica has served for {TIMEOUT:?}"))? {
+                (process, _) if self.killed == Some(process) => {}
+                (process, None) => return Err(format!("{} has exited", PROCESSES[process])),
+                (process, Some(it)) if it.at_ns >= since_ns => return Ok((process, it)),
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Drop for Replicas {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            // It may have exited already.
+            let _ = process.kill().and_then(|()| process.wait());
+        }
+    }
+}
+
+fn spawn(file: &Path, name: &str, data: Option<PathBuf>, load: &[&str]) -> std::io::Result<Child> {
+    let mut command = Command::new(env::current_exe()?);
+    command.arg("service-replica").arg(file).arg(name).args(load);
+    command.envs(data.map(|directory| ("MAKO_RAFT_DATA_DIR", directory)));
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()
+}
