@@ -222,7 +222,9 @@ fn every_rare_situation_is_reached() {
             if !awaited.has(situation) {
                 break;
             }
-            let plan = Plan::new(Request::new(seed, profile).tuned(with, without));
+            // Most of these situations need a host that executes first.
+            let without = format!("{without},overload");
+            let plan = Plan::new(Request::new(seed, profile).tuned(with, &without));
             let mut world = World::new(plan, Detail::Nothing);
             world.awaited = awaited;
             awaited = passed(run_world(world)).awaited;
