@@ -91,6 +91,7 @@ fn shared(settings: &Settings, topology: &Topology) -> Vec<(&'static str, String
         ("slow_member_ms", settings.slow_member_ms.to_string()),
         ("pause_timeout_ms", settings.pause_timeout_ms.to_string()),
         ("check_interval_ms", settings.check_interval_ms.to_string()),
+        ("apply_backlog_ms", settings.apply_backlog_ms.to_string()),
         ("max_log_bytes", settings.max_log_bytes.to_string()),
         ("log_disk_bytes", settings.log_disk_bytes.to_string()),
         ("compression", compression.to_owned()),
@@ -222,7 +223,7 @@ mod tests {
         let settings = "shard_name=x bootstrap=manual preferred_leader=b level_max=7 tick_ms=20 \
             heartbeat_ms=400 election_ms=2000 absent_ms=9000 fast_failover=false slow_member_ms=900 \
             pause_timeout_ms=8 check_interval_ms=7 max_log_bytes=1MiB log_disk_bytes=2MiB \
-            compression=lz4 on_step_down=undo";
+            apply_backlog_ms=6 compression=lz4 on_step_down=undo";
         let pairs = settings.split(' ').filter_map(|it| it.split_once('='));
         let member = pairs.fold(Builder::new("a"), |it, (key, value)| it.set(key, value));
         let text = text_of(member.clone());
