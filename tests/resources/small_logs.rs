@@ -14,6 +14,7 @@ use super::allocator::LIVE_BYTES;
 use super::alone;
 
 const LIMIT: u64 = 2 << 20;
+const RECEIPT_BYTES: u64 = 512;
 
 /// It applies nothing while the test holds its lock.
 #[derive(Default)]
@@ -71,15 +72,17 @@ fn logs_that_are_not_applied_stay_within_the_queue_and_the_raft_log() {
         let shard = start(Layout::new().alone(), host.clone());
         shard.wait_until(SOON, |state| state.is_leader).unwrap();
         let (lock, before) = (host.0.lock(), LIVE_BYTES.load(Ordering::Relaxed));
-        // Each commit empties the queue. The status is an answer of the event loop, so the turn
-        // that has committed the last logs is over by then.
-        let mut logs = 0;
-        wait_for("a shard that stays full", || {
-            shard.status().unwrap();
+        // Receipts may take the queue and half of the other limit. The last one leaves no space
+        // for its log.
+        let (mut logs, most) = (0, (LIMIT + LIMIT / 2) / RECEIPT_BYTES - 1);
+        wait_for("the limit for receipts", || {
+            let is_committed =
+                shard.report().partitions.first().is_some_and(|it| it.queued_bytes == 0);
             let accepted = fill(&shard, before + 2 * LIMIT, || ());
             logs += accepted;
-            accepted == 0
+            is_committed && accepted == 0
         });
+        assert_eq!(logs, most);
         drop(lock);
         let last = shard.submit(0, b"last").unwrap().wait_timeout(SOON);
         assert_eq!(last.map(|it| it.slot), Ok(logs + 1));

@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use harness::shard::Layout;
 use harness::wait::wait_for;
@@ -36,15 +36,29 @@ fn only_a_host_that_executes_after_the_commit_has_a_window_and_a_setting_turns_i
         (Execution::BeforeSubmitWithPause, "1000", 1_000),
     ] {
         let builder = first_member(&Layout::new()).set("apply_backlog_ms", setting);
-        assert_eq!(burst(&Replica::start(&builder, execution).shard), expected, "{execution:?}");
+        let began = Instant::now();
+        let replica = Replica::start(&builder, execution);
+        let accepted = burst(&replica.shard);
+        // The window doubles each second.
+        let most = expected << (began.elapsed().as_millis() / 900).min(3);
+        assert!((expected..=most).contains(&accepted), "{execution:?}: {accepted}");
+    }
+}
+
+#[test]
+fn a_first_member_accepts_more_than_its_window_before_its_peers_start() {
+    let replica = Replica::start(&first_member(&Layout::new()), Execution::AfterCommit);
+    for _ in 0..200 {
+        replica.shard.submit(0, b"log").unwrap();
     }
 }
 
 #[test]
 fn a_watch_ends_when_its_partition_has_space() {
     let layout = Layout::new();
-    let a = Replica::start(&first_member(&layout), Execution::AfterCommit);
-    burst(&a.shard);
+    let builder = first_member(&layout).set("queue_bytes", "64KiB");
+    let a = Replica::start(&builder, Execution::AfterCommit);
+    assert!(burst(&a.shard) < 128, "unlike the window, the queue does not widen");
     let watch = a.shard.watch_queue(0, 3);
     assert!(is_pending(&watch) && !is_pending(&a.shard.watch_queue(1, 3)));
     assert!(matches!(a.shard.watch_queue(2, 3).wait(), Err(Error::Invalid(_))));

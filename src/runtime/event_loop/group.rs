@@ -148,6 +148,9 @@ impl Group {
             self.around.publish_state(&self.replica);
             self.around.poll_host(&mut self.replica);
         }
+        for partition in self.around.partitions.iter() {
+            partition.intake().notify_watchers();
+        }
     }
 
     /// From now on, the host is told about the state of this group.

@@ -99,7 +99,7 @@ struct Queue {
     chunks: Chunks,
     waiters: Waiters,
     watchers: Watchers,
-    /// The total of all accepted logs, and its limit.
+    /// The total of all accepted logs and copies in progress, and its limit.
     accepted: Amount,
     allowance: Allowance,
     /// Of all accepted logs and promises.
@@ -258,19 +258,6 @@ impl Intake {
             && !self.may_pass(queue, self.cost(length))
     }
 
-    fn notify_watchers(&self) {
-        if !self.is_watched.load(Ordering::SeqCst) {
-            return;
-        }
-        let mut queue = locked(&self.queue);
-        let mut watchers = std::mem::take(&mut queue.watchers);
-        let ready = watchers.take(|length| !self.would_wait(&queue, length));
-        self.is_watched.store(!watchers.is_empty(), Ordering::SeqCst);
-        queue.watchers = watchers;
-        drop(queue);
-        ready.notify();
-    }
-
     /// Returns `None` if the log is neither accepted nor refused yet.
     fn enqueue(
         &self,
@@ -327,10 +314,11 @@ impl Intake {
         attempt: &mut Attempt,
         wait: Wait<'_>,
     ) -> Result<u64, NotAdmitted> {
-        // The space is reserved first, so that the limit also covers copies in progress.
+        // The space is reserved first, so that the limits also cover copies in progress.
         let cost = self.cost(log.len());
         let mut queue = self.admit(log, cost, attempt, wait)?;
         self.queued_bytes.fetch_add(cost, Ordering::SeqCst);
+        queue.accepted = queue.accepted.plus(self.amount(cost));
         let compresses = queue.chunks.compresses(log.len());
         drop(queue);
         let chunks = self.own_chunks(log, attempt.timestamp.unwrap_or(0), compresses);
@@ -342,7 +330,6 @@ impl Intake {
         queue.note_timestamp(attempt.timestamp.unwrap_or(0));
         queue.chunks.extend(chunks, compresses);
         self.is_filled.store(true, Ordering::Relaxed);
-        queue.accepted = queue.accepted.plus(self.amount(cost));
         Ok(self.ledger.accept())
     }
 
@@ -407,30 +394,36 @@ impl Intake {
         queue.allowance.admits(queue.accepted.plus(ahead), || self.ledger.settled())
     }
 
-    /// A log that exceeds the whole limit enters an empty queue.
-    fn may_enter(&self, queue: &Queue, cost: usize) -> bool {
-        let queued = self.queued_bytes.load(Ordering::SeqCst);
-        let fits = queued == 0 || queued + cost <= self.capacity();
-        let has_space = cost == 0 || fits && self.is_allowed(queue, Amount::default());
-        has_space && queue.gate != Some(Gate::Hold)
+    fn used_bytes(&self, queue: &Queue) -> usize {
+        self.queued_bytes.load(Ordering::SeqCst) + queue.allowance.excess_bytes
+    }
+
+    /// For a log with no waiter ahead of it. One that exceeds the whole limit enters an empty queue.
+    fn may_enter(&self, queue: &Queue, cost: usize, is_overtaken: bool) -> bool {
+        let used = self.used_bytes(queue);
+        let fits = used == 0 || used + cost <= self.capacity();
+        let is_allowed = is_overtaken || self.is_allowed(queue, Amount::default());
+        (cost == 0 || fits && is_allowed) && queue.gate != Some(Gate::Hold)
     }
 
     /// A new log may overtake the waiters if it leaves space for the first of them, so long logs do
     /// not starve. Strict order would cost a wake-up for every log at a full queue.
+    ///
+    /// The window may hold only one log, and the first waiter may be a task that is not polled. That
+    /// waiter therefore reserves none of the window, and is exempted from it here instead.
     fn may_pass(&self, queue: &Queue, cost: usize) -> bool {
-        let reserved = queue.waiters.first().map_or(0, |first| first.cost);
-        if cost == 0 || reserved == 0 {
-            return self.may_enter(queue, cost);
-        }
-        let queued = self.queued_bytes.load(Ordering::SeqCst);
-        queued + reserved + cost <= self.capacity()
-            && self.is_allowed(queue, self.amount(reserved))
-            && queue.gate != Some(Gate::Hold)
+        let Some(first) = queue.waiters.first().filter(|first| cost > 0 && first.cost > 0) else {
+            return self.may_enter(queue, cost, false);
+        };
+        let may_pass = self.used_bytes(queue) + first.cost + cost <= self.capacity()
+            && self.may_enter(queue, cost, false);
+        first.is_overtaken.fetch_or(may_pass, Ordering::Relaxed);
+        may_pass
     }
 
     fn has_turn(&self, queue: &Queue, waiter: &Arc<Waiter>) -> bool {
         if queue.waiters.is_first(waiter) {
-            self.may_enter(queue, waiter.cost)
+            self.may_enter(queue, waiter.cost, waiter.is_overtaken.load(Ordering::Relaxed))
         } else {
             self.may_pass(queue, waiter.cost)
         }
@@ -497,7 +490,8 @@ impl Intake {
 
     /// Returns the space that a long log has reserved and not used.
     fn give_back(&self, bytes: usize) {
-        let queue = locked(&self.queue);
+        let mut queue = locked(&self.queue);
+        queue.accepted = queue.accepted.minus(self.amount(bytes));
         if !queue.is_discarded {
             self.queued_bytes.fetch_sub(bytes, Ordering::SeqCst);
         }
@@ -507,7 +501,7 @@ impl Intake {
 
     /// The first waiter wakes the next one when it leaves.
     fn next_to_wake<'a>(&self, queue: &'a Queue) -> Option<&'a Arc<Waiter>> {
-        queue.waiters.first().filter(|first| self.may_enter(queue, first.cost))
+        queue.waiters.first().filter(|first| self.has_turn(queue, first))
     }
 
     /// An accepted log is followed by a release, which wakes the others.
@@ -520,7 +514,6 @@ impl Intake {
     }
 
     fn wake_at_most(&self, count: usize) {
-        self.notify_watchers();
         if self.waiting.load(Ordering::SeqCst) == 0 {
             return;
         }
@@ -528,10 +521,12 @@ impl Intake {
         let Some(first) = self.next_to_wake(&queue).cloned() else { return };
         // A task may not be polled for a long time, so the waiters that fit beside it go too.
         let others = if first.is_task() { count - 1 } else { 0 };
-        let space = self.capacity().saturating_sub(self.queued_bytes.load(Ordering::SeqCst));
+        let space = self.capacity().saturating_sub(self.used_bytes(&queue));
+        // With no log outstanding, no later wake-up would reach those beyond the window.
+        let is_idle = queue.accepted.logs <= queue.allowance.settled;
         let mut ahead = Amount::default();
         let allowed = queue.waiters.fitting(space).take_while(|waiter| {
-            let is_allowed = self.is_allowed(&queue, ahead);
+            let is_allowed = is_idle || self.is_allowed(&queue, ahead);
             ahead = ahead.plus(self.amount(waiter.cost));
             is_allowed
         });
@@ -584,6 +579,20 @@ impl Intake {
         self.wake_waiting();
     }
 
+    /// Called after each turn. On a submitter's thread, a watcher could need a lock that it holds.
+    pub fn notify_watchers(&self) {
+        if !self.is_watched.load(Ordering::SeqCst) {
+            return;
+        }
+        let mut queue = locked(&self.queue);
+        let mut watchers = std::mem::take(&mut queue.watchers);
+        let ready = watchers.take(|length| !self.would_wait(&queue, length));
+        self.is_watched.store(!watchers.is_empty(), Ordering::SeqCst);
+        queue.watchers = watchers;
+        drop(queue);
+        ready.notify();
+    }
+
     /// No submission sees the former gate after this call.
     pub fn set_gate(&self, gate: Gate) {
         let mut queue = locked(&self.queue);
@@ -610,7 +619,6 @@ impl Intake {
 
     /// A task that is not polled must not keep the waiters after it from seeing their refusal.
     fn wake_all(&self) {
-        self.notify_watchers();
         let waiters = locked(&self.queue).waiters.fitting(usize::MAX).cloned().collect::<Vec<_>>();
         for waiter in waiters {
             waiter.wake();
@@ -666,11 +674,17 @@ impl Intake {
         self.is_filled.store(false, Ordering::Relaxed);
         drop(queue);
         drop(chunks);
+        self.notify_watchers();
+    }
+
+    pub fn is_window_full(&self) -> bool {
+        !self.is_allowed(&locked(&self.queue), Amount::default())
     }
 
     /// The number of waiting submitters, the queued bytes, and their limit.
     pub fn waiting(&self) -> (usize, usize, usize) {
-        (self.waiting.load(Ordering::Relaxed), self.queued_bytes(), self.capacity())
+        let used = self.used_bytes(&locked(&self.queue));
+        (self.waiting.load(Ordering::Relaxed), used, self.capacity())
     }
 }
 

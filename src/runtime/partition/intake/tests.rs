@@ -1,3 +1,4 @@
+mod allowance;
 mod compression;
 mod watchers;
 

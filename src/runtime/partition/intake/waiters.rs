@@ -1,6 +1,7 @@
 //! The threads and tasks that wait for space in a queue, in their order of arrival.
 
 use std::collections::VecDeque;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::{Duration, Instant};
@@ -14,13 +15,17 @@ pub struct Waiter {
     pub cost: usize,
     /// How often the gate had closed when its submission began.
     pub closings: u64,
+    /// Another log may have taken its place in the window, which therefore no longer applies to it.
+    /// Used under the queue's lock.
+    pub is_overtaken: AtomicBool,
     thread: Condvar,
     task: Mutex<Option<Waker>>,
 }
 
 impl Waiter {
     pub fn new(deadline: Instant, cost: usize, closings: u64) -> Arc<Self> {
-        Arc::new(Self { deadline, cost, closings, thread: Condvar::new(), task: Mutex::default() })
+        let (is_overtaken, thread, task) = Default::default();
+        Arc::new(Self { deadline, cost, closings, is_overtaken, thread, task })
     }
 
     pub fn sleep<'a, T>(&self, guard: MutexGuard<'a, T>, timeout: Duration) -> MutexGuard<'a, T> {

@@ -89,7 +89,8 @@ impl Intakes {
     }
 
     pub fn would_block(&self, partition: usize) -> bool {
-        let is_full = self.account.queued_bytes(partition) >= self.queue_bytes;
+        let excess_bytes = self.queues[partition].allowance.excess_bytes;
+        let is_full = self.account.queued_bytes(partition) + excess_bytes >= self.queue_bytes;
         !self.is_closed() && (self.gate == Gate::Hold || is_full || !self.is_allowed(partition))
     }
 

@@ -87,8 +87,6 @@ pub struct Dispatcher {
     floor: ReplayFloor,
     origin: Origin,
     memory_limit: usize,
-    /// The receipts of committed logs that are not applied yet.
-    receipt_bytes: usize,
     /// A read of the backlog has failed, and waits for the next tick.
     is_postponed: bool,
 }
@@ -105,7 +103,6 @@ impl Dispatcher {
             floor: ReplayFloor::default(),
             origin: config.origin(),
             memory_limit,
-            receipt_bytes: 0,
             is_postponed: false,
         }
     }
@@ -201,11 +198,7 @@ impl Dispatcher {
 
     pub fn memory(&self, node: Option<&Node>) -> Usage {
         let log = node.map_or(0, |node| node.log().bytes());
-        Usage::new(self.memory_limit, log, self.streams.unshared_bytes() + self.receipt_bytes)
-    }
-
-    pub fn set_receipt_bytes(&mut self, bytes: usize) {
-        self.receipt_bytes = bytes;
+        Usage::new(self.memory_limit, log, self.streams.unshared_bytes())
     }
 
     /// The entries up to here may leave memory. The leader allows it up to `droppable`.

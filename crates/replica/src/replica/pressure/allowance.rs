@@ -20,7 +20,7 @@ impl Amount {
         self.combine(other, u64::saturating_add)
     }
 
-    pub(super) fn minus(self, other: Self) -> Self {
+    pub fn minus(self, other: Self) -> Self {
         self.combine(other, u64::saturating_sub)
     }
 
@@ -53,16 +53,18 @@ impl Amount {
 /// replica count too. The default has no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Allowance {
-    pub(super) limit: Amount,
+    pub limit: Amount,
     /// The logs that are applied or lost.
-    pub(super) settled: u64,
+    pub settled: u64,
     /// This many logs may be outstanding whatever the limit is.
-    pub(super) guaranteed: u64,
+    pub guaranteed: u64,
+    /// Receipts of committed logs that have no other space, and so still count against the queue.
+    pub excess_bytes: usize,
 }
 
 impl Default for Allowance {
     fn default() -> Self {
-        Self { limit: Amount::MAX, settled: 0, guaranteed: 0 }
+        Self { limit: Amount::MAX, settled: 0, guaranteed: 0, excess_bytes: 0 }
     }
 }
 

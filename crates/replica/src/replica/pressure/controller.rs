@@ -9,6 +9,8 @@ use crate::replica::timing::marks::Marks;
 
 /// A host that applies nothing for this long is blocked, perhaps by a lock that its submitter holds.
 const BLOCKED_MS: u64 = 1_000;
+/// A digest is expected to take long. It reports no progress, and may be waiting for that lock too.
+const DIGEST_BLOCKED_MS: u64 = 10_000;
 /// Followers get this many horizons, because one entry may hold a whole window.
 const FOLLOWER_HORIZONS: u64 = 3;
 /// Before the first measurement, this many logs are admitted whatever their size.
@@ -35,6 +37,8 @@ pub struct View {
     pub stalled_ms: u64,
     /// What a save that stops delivery has written so far.
     pub saved_bytes: Option<u64>,
+    /// A digest stops delivery.
+    pub is_hashing: bool,
     pub successor: Option<Successor>,
     pub log_memory_bytes: usize,
 }
@@ -47,6 +51,15 @@ struct Undecided {
     successor: Reading,
 }
 
+/// What the accepted logs of a partition wait for. Its submitter may be the one to provide that.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Obstacle {
+    Announcement,
+    Digest,
+    /// With the last delivered slot and the progress of a save.
+    Callback(Slot, Option<u64>),
+}
+
 /// One partition. Its amounts are totals since the start of the process.
 struct Stream {
     submitted: Amount,
@@ -54,8 +67,7 @@ struct Stream {
     undecided: VecDeque<Undecided>,
     own: Window,
     successor: Window,
-    /// The last delivered slot and the progress of a save, while committed logs wait.
-    waits_at: Option<(Slot, Option<u64>)>,
+    obstacle: Option<Obstacle>,
     /// These count ticks, so that a pause of the whole process is not blamed on a host.
     own_stalled_ms: u64,
     successor_stalled_ms: u64,
@@ -72,7 +84,7 @@ impl Stream {
             undecided: VecDeque::new(),
             own: Window::after(submitted),
             successor: Window::after(submitted),
-            waits_at: None,
+            obstacle: None,
             own_stalled_ms: 0,
             successor_stalled_ms: 0,
             overrun: None,
@@ -81,14 +93,36 @@ impl Stream {
     }
 
     fn follow_own(&mut self, (delivered, waiting): (Slot, u64), rule: Rule, view: &View) {
-        let waits_at = (waiting > 0).then_some((delivered, view.saved_bytes));
+        let obstacle = if !view.is_announced {
+            (self.submitted.logs > self.own.applied().logs).then_some(Obstacle::Announcement)
+        } else if view.is_hashing {
+            Some(Obstacle::Digest)
+        } else {
+            (waiting > 0).then_some(Obstacle::Callback(delivered, view.saved_bytes))
+        };
         if self.own_stalled_ms >= BLOCKED_MS {
             self.own.resume(view.now);
         }
-        if std::mem::replace(&mut self.waits_at, waits_at) != waits_at {
+        if std::mem::replace(&mut self.obstacle, obstacle) != obstacle {
             self.own_stalled_ms = 0;
         }
         self.own.advance(self.decided_logs.saturating_sub(waiting), rule, view.now);
+    }
+
+    /// The limit while the host is blocked. It widens gradually if the cause may be a mere pause,
+    /// which would otherwise let in a backlog of any length.
+    fn blocked_limit(&self) -> Option<Amount> {
+        let obstacle = self.obstacle?;
+        let period_ms = if obstacle == Obstacle::Digest { DIGEST_BLOCKED_MS } else { BLOCKED_MS };
+        match (self.own_stalled_ms / period_ms, obstacle) {
+            (0, _) => None,
+            (_, Obstacle::Callback(..)) if !self.own.is_slow() => Some(Amount::MAX),
+            (periods, _) => Some(self.own.doubled_limit(periods)),
+        }
+    }
+
+    fn unapplied_logs(&self) -> usize {
+        self.decided_logs.saturating_sub(self.own.applied().logs) as usize
     }
 
     /// A successor that is far behind does not stop the shard: the leader continues at half its rate.
@@ -111,9 +145,10 @@ pub struct Pressure {
     streams: BTreeMap<PartitionId, Stream>,
     /// What this replica had applied a moment ago.
     marks: Marks,
-    /// The successor has not reached that yet.
-    is_successor_behind: bool,
+    /// The successor's position, if it has not reached that yet.
+    lags_at: Option<LogIndex>,
     waits_for_successor: bool,
+    is_reset: bool,
 }
 
 impl Pressure {
@@ -124,14 +159,16 @@ impl Pressure {
             receipt_bytes,
             streams: partitions.iter().map(stream).collect(),
             marks: Marks::default(),
-            is_successor_behind: false,
+            lags_at: None,
             waits_for_successor: false,
+            is_reset: true,
         }
     }
 
     /// `queued_bytes` include the receipts. Only the last fragment of a long log counts as a log.
     pub fn submitted(&mut self, partition: PartitionId, logs: u32, queued_bytes: usize, now: Time) {
         let Some(stream) = self.streams.get_mut(&partition) else { return };
+        self.is_reset = false;
         let bytes = (queued_bytes - logs as usize * self.receipt_bytes) as u64;
         stream.submitted = stream.submitted.plus(Amount { logs: logs.into(), bytes });
         if logs > 0 {
@@ -159,7 +196,7 @@ impl Pressure {
 
     pub fn tick(&mut self, elapsed_ms: u64) {
         for stream in self.streams.values_mut() {
-            if stream.waits_at.is_some() {
+            if stream.obstacle.is_some() {
                 stream.own_stalled_ms += elapsed_ms;
             }
             if stream.successor.has_backlog() {
@@ -170,67 +207,94 @@ impl Pressure {
 
     /// This replica accepts no logs. Its next leadership begins with small windows again.
     pub fn reset(&mut self) {
+        if std::mem::replace(&mut self.is_reset, true) {
+            return;
+        }
         for stream in self.streams.values_mut() {
             // The intake sees the allowance before its gate closes, so that must not widen.
             let Stream { submitted, decided_logs, allowance, .. } = *stream;
             *stream = Stream { allowance, ..Stream::after(submitted, decided_logs) };
         }
-        (self.is_successor_behind, self.waits_for_successor) = (false, false);
+        (self.lags_at, self.waits_for_successor) = (None, false);
     }
 
     /// Computes the allowances. `progress` gives a partition's last delivered slot, and the number
-    /// of committed logs after it.
-    pub fn update(&mut self, view: &View, progress: impl Fn(PartitionId) -> (Slot, u64)) {
+    /// of committed logs after it. `owner` gives the partition of a committed entry, if it is known.
+    pub fn update(
+        &mut self,
+        view: &View,
+        progress: impl Fn(PartitionId) -> (Slot, u64),
+        owner: impl Fn(LogIndex) -> Option<PartitionId>,
+    ) {
+        self.is_reset = false;
         let horizon_us = 1_000 * self.horizon_ms.max(1);
         for (&partition, stream) in &mut self.streams {
             let rule = Rule { horizon_us, delay_us: 0, may_narrow: true };
             stream.follow_own(progress(partition), rule, view);
         }
         if let Some(successor) = view.successor {
-            self.follow_successor(successor, horizon_us, view);
+            self.follow_successor(successor, horizon_us, view, owner);
         }
         self.set_allowances(view);
     }
 
-    fn follow_successor(&mut self, successor: Successor, horizon_us: u64, view: &View) {
+    fn follow_successor(
+        &mut self,
+        successor: Successor,
+        horizon_us: u64,
+        view: &View,
+        owner: impl Fn(LogIndex) -> Option<PartitionId>,
+    ) {
         let Successor { delivered, delay_ms, .. } = successor;
         // A follower that keeps up with its leader may only be waiting for another partition.
-        let may_narrow = self.is_successor_behind;
-        let rule = Rule { horizon_us, delay_us: 1_000 * delay_ms, may_narrow };
-        for stream in self.streams.values_mut() {
+        let lagged_at = self.lags_at.filter(|&index| index < delivered);
+        let awaited = lagged_at.and_then(|index| owner(LogIndex(index.0 + 1)));
+        for (&partition, stream) in &mut self.streams {
+            // Of several slow partitions, the index shows only the one that is furthest behind.
+            let is_blamed = awaited.is_none_or(|it| it == partition) || stream.successor.is_slow();
+            let may_narrow = lagged_at.is_some() && is_blamed;
+            let rule = Rule { horizon_us, delay_us: 1_000 * delay_ms, may_narrow };
             if stream.successor.advance(delivered.0, rule, view.now) {
                 stream.successor_stalled_ms = 0;
             }
         }
         self.marks.note(view.now, delay_ms, view.delivered, view.delivered);
-        self.is_successor_behind = self.marks.recent_end().is_some_and(|end| delivered < end);
+        self.lags_at =
+            self.marks.recent_end().is_some_and(|end| delivered < end).then_some(delivered);
     }
 
     fn set_allowances(&mut self, view: &View) {
-        let has_memory = self.receipt_memory() < view.log_memory_bytes / 2;
-        // One blocked partition holds up the announcement, and probably the followers' index too.
+        let receipts: usize = self.streams.values().map(Stream::unapplied_logs).sum();
+        let excess = (receipts * self.receipt_bytes).saturating_sub(view.log_memory_bytes / 2);
+        // One blocked partition probably holds up the followers' index too.
         let is_any_blocked = view.stalled_ms >= BLOCKED_MS;
-        let is_off = self.horizon_ms == 0 || is_any_blocked && !view.is_announced;
         let successor = view.successor.filter(|it| it.could_be_elected && !is_any_blocked);
         let timeout_ms = FOLLOWER_HORIZONS * self.horizon_ms.max(BLOCKED_MS);
         self.waits_for_successor = false;
         for stream in self.streams.values_mut() {
-            let has_window = !is_off && stream.own_stalled_ms < BLOCKED_MS;
-            let mut limit = if has_window { stream.own.limit() } else { Amount::MAX };
+            let lifted =
+                if self.horizon_ms == 0 { Some(Amount::MAX) } else { stream.blocked_limit() };
+            let mut limit = lifted.unwrap_or(stream.own.limit());
             let mut guaranteed = if stream.own.is_measured() { 1 } else { FIRST_LOGS };
             let is_moving = |it: Successor| stream.successor_stalled_ms < timeout_ms + it.delay_ms;
-            if has_window && successor.is_some_and(is_moving) {
+            if lifted.is_none() && successor.is_some_and(is_moving) {
                 limit = limit.at_most(stream.successor_limit());
-                // One log at a time would be enough to outrun it.
-                if self.is_successor_behind || stream.successor.is_slow() {
+                // One log at a time would outrun a follower that is slow, or busy with a long entry.
+                // Any other delay is a pause, which must not stop the shard.
+                let (is_behind, is_slow) = (self.lags_at.is_some(), stream.successor.is_slow());
+                let stalled_ms = stream.successor_stalled_ms;
+                if is_slow
+                    || is_behind && stream.successor.needs_more_than(stalled_ms, self.horizon_ms)
+                {
                     guaranteed = 0;
                 }
-                self.waits_for_successor |= self.is_successor_behind && stream.successor.is_slow();
+                self.waits_for_successor |= is_behind && is_slow;
             } else {
                 stream.overrun = None;
             }
-            let limit = if has_memory { limit } else { Amount::default() };
-            stream.allowance = Allowance { limit, settled: stream.own.applied().logs, guaranteed };
+            let settled = stream.own.applied().logs;
+            let excess_bytes = excess.min(stream.unapplied_logs() * self.receipt_bytes);
+            stream.allowance = Allowance { limit, settled, guaranteed, excess_bytes };
         }
     }
 
@@ -238,19 +302,15 @@ impl Pressure {
         self.streams.get(&partition).map(|stream| stream.allowance)
     }
 
-    /// Some partition accepts no further log.
+    /// Unapplied logs keep some partition from accepting more.
     pub fn is_full(&self) -> bool {
-        self.streams.values().any(|it| !it.allowance.admits(it.submitted, || 0))
+        self.streams
+            .values()
+            .any(|it| it.allowance.excess_bytes > 0 || !it.allowance.admits(it.submitted, || 0))
     }
 
     /// The followers set the pace.
     pub fn waits_for_successor(&self) -> bool {
         self.waits_for_successor
-    }
-
-    /// The bytes for the receipts of committed logs. Those of the others count against the queue.
-    pub fn receipt_memory(&self) -> usize {
-        let logs = |it: &Stream| it.decided_logs.saturating_sub(it.own.applied().logs) as usize;
-        self.streams.values().map(logs).sum::<usize>() * self.receipt_bytes
     }
 }

@@ -8,8 +8,8 @@
 //!
 //! - Rates come from the slots and indexes that are reported anyway. The apply workers read no clock,
 //!   and followers of earlier releases count too.
-//! - A follower reports only whole entries, and one index for all partitions. A partition that is
-//!   slow on the followers therefore slows the others down too.
+//! - A follower reports only whole entries, and one index for all partitions. Its delay is blamed on
+//!   the partition of the entry after that index.
 
 mod allowance;
 mod controller;

@@ -5,6 +5,7 @@ use super::*;
 use crate::ids::{LogIndex, PartitionId, Slot, Time};
 
 const P: PartitionId = PartitionId(0);
+const OTHER: PartitionId = PartitionId(1);
 const COMMAND_BYTES: u64 = 30;
 const REPORT_MS: u64 = 50;
 const BLOCKED: u64 = u64::MAX >> 32;
@@ -61,6 +62,7 @@ impl Model {
                 delivered: LogIndex(0),
                 stalled_ms: 0,
                 saved_bytes: None,
+                is_hashing: false,
                 successor: Some(Successor {
                     delivered: LogIndex(0),
                     delay_ms,
@@ -103,7 +105,7 @@ impl Model {
         if view.now.0.is_multiple_of(1_000 * REPORT_MS) {
             view.successor.as_mut().unwrap().delivered = hosts[1].delivered(*commit);
         }
-        pressure.update(view, |_| (Slot(hosts[0].slot), hosts[0].queue.len() as u64));
+        pressure.update(view, |_| (Slot(hosts[0].slot), hosts[0].queue.len() as u64), |_| Some(P));
     }
 
     fn submit(&mut self, offered: u64, commands: u64) {
@@ -220,4 +222,85 @@ fn each_leadership_begins_with_the_initial_window() {
     model.pressure.reset();
     assert_eq!(model.run(40, 100, 1).0, INITIAL.logs);
     assert!(model.run(1_000, 100, 1).0 > 50_000);
+}
+
+#[test]
+fn followers_that_pause_do_not_stop_a_cheap_host() {
+    let mut model = Model::new([1; 2], 1);
+    model.run(1_000, 10, 1);
+    model.hosts[1].command_us = BLOCKED;
+    for step in 0..50 {
+        assert!(model.run(100, 10, 1).0 >= 50, "{step}");
+    }
+}
+
+#[test]
+fn the_window_follows_the_cost_after_a_long_overload_with_many_entries() {
+    let mut model = Model::new([500, 1], 1);
+    model.pressure = Pressure::new(&[P], 4_000, 0);
+    model.run(60_000, 3, 1);
+    model.hosts[0].command_us = 1_000;
+    model.run(20_000, 3, 1);
+    assert!(model.hosts[0].backlog_ms() <= 4_400, "{}", model.hosts[0].backlog_ms());
+}
+
+#[test]
+fn a_pause_of_a_slow_host_widens_the_window_gradually() {
+    let mut model = Model::new([1_000, 1], 1);
+    model.run(5_000, 100, 1);
+    model.hosts[0].command_us = BLOCKED;
+    assert!((500..1_500).contains(&model.run(1_900, 100, 1).0));
+    assert!(model.run(5_000, 100, 1).0 > 50_000);
+}
+
+#[test]
+fn a_digest_does_not_lift_the_window_but_lets_no_submitter_time_out() {
+    let mut model = Model::new([BLOCKED, 1], 1);
+    model.view.is_hashing = true;
+    assert_eq!(model.run(9_000, 100, 1).0, INITIAL.logs);
+    assert_eq!(model.run(9_000, 100, 1).0, INITIAL.logs);
+    model.view.is_hashing = false;
+    assert_eq!(model.run(500, 100, 1).0, 0);
+}
+
+#[test]
+fn without_commits_the_window_widens_only_before_the_announcement() {
+    for (is_announced, factor) in [(false, 32), (true, 1)] {
+        let mut model = Model::new([1; 2], 10_000);
+        model.view.is_announced = is_announced;
+        assert_eq!(model.run(5_500, 100, 1).0, factor * INITIAL.logs);
+    }
+}
+
+#[test]
+fn a_late_follower_narrows_only_the_partition_that_has_delayed_it() {
+    let (mut pressure, mut view) =
+        (Pressure::new(&[P, OTHER], 1_000, 0), Model::new([1; 2], 1).view);
+    let owner = |index: LogIndex| Some([P, OTHER][index.0 as usize - 1]);
+    for (partition, index) in [(P, 1), (OTHER, 2)] {
+        pressure.submitted(partition, 1, 10, view.now);
+        pressure.decided(partition, 1, LogIndex(index), view.now);
+    }
+    view.delivered = LogIndex(2);
+    for (ms, delivered) in [(1, 0), (1_000, 0), (2_000, 2)] {
+        view.now = Time(0).plus_millis(ms);
+        view.successor.as_mut().unwrap().delivered = LogIndex(delivered);
+        pressure.update(&view, |_| (Slot(1), 0), owner);
+    }
+    let windows = [P, OTHER].map(|it| pressure.allowance(it).unwrap().limit.logs - 1);
+    assert_eq!(windows, [1, INITIAL.logs]);
+}
+
+#[test]
+fn excess_receipts_count_only_against_the_queue_of_their_partition() {
+    let mut pressure = Pressure::new(&[P, OTHER], 0, 100);
+    let view = View { log_memory_bytes: 2_000, ..Model::new([1; 2], 1).view };
+    pressure.submitted(P, 15, 1_600, view.now);
+    pressure.decided(P, 15, LogIndex(1), view.now);
+    pressure.update(&view, |it| (Slot(0), if it == P { 15 } else { 0 }), |_| None);
+    let allowances = [P, OTHER].map(|it| pressure.allowance(it).unwrap());
+    assert_eq!(
+        allowances.map(|it| (it.limit, it.excess_bytes)),
+        [(Amount::MAX, 500), (Amount::MAX, 0)]
+    );
 }

@@ -15,8 +15,11 @@ pub const INITIAL: Amount = Amount { logs: 128, bytes: 32 << 10 };
 /// A rate is measured over at least this fraction of the horizon. The window thus grows by about
 /// this factor in a round trip, and only as far as the load has tested the host.
 const GROWTH: u64 = 8;
-/// Beyond this number, neighbouring batches are merged.
-const BATCHES_MAX: usize = 512;
+/// Beyond this number of batches, new ones are merged.
+const EXACT_BATCHES: usize = 256;
+/// A merged batch spans at most this fraction of the backlog's age. Rates thus stay recent, and the
+/// number of batches grows only with the logarithm of that age.
+const RESOLUTION: u64 = 32;
 
 /// How much had been applied at some time.
 #[derive(Clone, Copy, Debug, Default)]
@@ -82,12 +85,23 @@ impl Window {
         self.applied.plus(self.size)
     }
 
+    /// The limit if the window were doubled this many times.
+    pub fn doubled_limit(&self, times: u64) -> Amount {
+        self.applied.plus(self.size.scaled(1 << times.min(63), 1))
+    }
+
     pub fn is_measured(&self) -> bool {
         self.is_slow.is_some()
     }
 
     pub fn is_slow(&self) -> bool {
         self.is_slow == Some(true)
+    }
+
+    /// At the measured rate, the first batch takes longer than `elapsed_ms`.
+    pub fn needs_more_than(&self, elapsed_ms: u64, horizon_ms: u64) -> bool {
+        let Some(first) = self.batches.front().filter(|_| self.is_measured()) else { return false };
+        self.applied.plus(self.size.scaled(elapsed_ms, horizon_ms)).is_below(first.total)
     }
 
     pub fn has_backlog(&self) -> bool {
@@ -106,15 +120,13 @@ impl Window {
     }
 
     pub fn push(&mut self, batch: Batch) {
-        if self.batches.len() == BATCHES_MAX {
-            for pair in 0..BATCHES_MAX / 2 {
-                let (first, second) = (&self.batches[2 * pair], &self.batches[2 * pair + 1]);
-                let positions = first.positions.start..second.positions.end;
-                self.batches[pair] = Batch { total: second.total, positions, ..*first };
-            }
-            self.batches.truncate(BATCHES_MAX / 2);
+        let age_us = |it: &Batch| batch.committed_at.0 - it.committed_at.0;
+        let span_us = self.batches.front().map_or(0, age_us) / RESOLUTION;
+        let may_merge = self.batches.len() >= EXACT_BATCHES;
+        match self.batches.back_mut().filter(|last| may_merge && age_us(last) <= span_us) {
+            Some(last) => (last.total, last.positions.end) = (batch.total, batch.positions.end),
+            None => self.batches.push_back(batch),
         }
-        self.batches.push_back(batch);
     }
 
     /// The replica has reached `position`. Returns whether it has applied further logs.

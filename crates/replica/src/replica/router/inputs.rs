@@ -46,6 +46,7 @@ impl Replica {
         self.clock.tick(now);
         self.tick_links();
         self.tick_inquiries();
+        self.tick_pressure(u64::from(ticks) * self.config.timing.tick_ms);
         match &mut self.phase {
             Phase::Bootstrapping(_) => self.tick_bootstrap(),
             Phase::Member(node) => {
@@ -98,7 +99,6 @@ impl Replica {
 
     fn tick_member(&mut self, elapsed_ms: u64) {
         self.callbacks.tick(self.dispatcher.streams().oldest_held(), elapsed_ms);
-        self.tick_pressure(elapsed_ms);
         self.transfer.set_round_trip_ms(self.peers.round_trip_ms());
         let logs_wait = self.outbox.undecided_logs() > 0 || !self.host.is_announced();
         let (view, now) = (shard_view!(self), self.now());

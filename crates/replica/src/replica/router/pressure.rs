@@ -1,9 +1,11 @@
 //! Routes the progress of the hosts to the back-pressure in `pressure/`.
 
 use super::Replica;
-use crate::ids::PartitionId;
+use crate::ids::{LogIndex, PartitionId};
 use crate::replica::config::majority_of;
+use crate::replica::node::Node;
 use crate::replica::output::WaitsFor;
+use crate::replica::payload::Payload;
 use crate::replica::pressure::{Allowance, Pressure, Successor, View};
 
 /// The status names a backlog once it is one to two times this old.
@@ -51,10 +53,13 @@ impl Replica {
         let view = is_active.then(|| self.pressure_view());
         let Some(pressure) = &mut self.pressure else { return };
         match view {
-            Some(view) => pressure.update(&view, |partition| self.dispatcher.progress(partition)),
+            Some(view) => pressure.update(
+                &view,
+                |partition| self.dispatcher.progress(partition),
+                |index| owner(self.phase.node()?, index),
+            ),
             None => pressure.reset(),
         }
-        self.dispatcher.set_receipt_bytes(pressure.receipt_memory());
     }
 
     fn pressure_view(&self) -> View {
@@ -65,6 +70,7 @@ impl Replica {
             delivered: self.dispatcher.delivered_index(),
             stalled_ms: self.callbacks.stalled_ms(),
             saved_bytes: saver.advert().filter(|_| saver.is_in_callbacks()).map(|it| it.bytes),
+            is_hashing: self.checks.participant().is_in_callbacks(),
             successor: self.quickest_follower(),
             log_memory_bytes: self.config.limits.log_memory_bytes,
         }
@@ -88,5 +94,18 @@ impl Replica {
             delay_ms: self.peers.round_trip_ms() + timing.heartbeat_ms + timing.tick_ms,
             could_be_elected: heard >= majority_of(voters.len()),
         })
+    }
+}
+
+/// The partition whose logs a committed entry holds. This never reads the disk.
+fn owner(node: &Node, LogIndex(index): LogIndex) -> Option<PartitionId> {
+    let log = node.log();
+    if !(log.first_in_memory()..=log.last()).contains(&index) {
+        return None;
+    }
+    let entry = log.read_committed(index, index + 1, 0).ok()?.pop()?;
+    match Payload::parse(&entry.data).ok()? {
+        Payload::Logs { partition, .. } | Payload::Fragment { partition, .. } => Some(partition),
+        Payload::Control(_) | Payload::Promise { .. } => None,
     }
 }

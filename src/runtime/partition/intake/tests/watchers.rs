@@ -31,6 +31,8 @@ fn whatever_ends_a_refusal_notifies_a_watcher_that_came_before_or_after_it() {
         let watchers = [100, 600, usize::MAX].map(|length| watch(&intake, length));
         assert_eq!(watchers.each_ref().map(|it| it.load(Ordering::SeqCst)), [true, false, true]);
         end(&intake);
+        assert!(!watchers[1].load(Ordering::SeqCst), "only the event loop notifies");
+        intake.notify_watchers();
         assert!(watchers[1].load(Ordering::SeqCst) && watch(&intake, 600).load(Ordering::SeqCst));
     }
 }
@@ -41,7 +43,23 @@ fn abandoned_watchers_are_dropped_and_the_others_wait_for_the_end_of_a_transfer(
     let kept = watch(&intake, 1);
     let abandoned: Vec<_> = (0..1_000).map(|_| Arc::downgrade(&watch(&intake, 1))).collect();
     assert!(abandoned.iter().filter(|it| it.strong_count() > 0).count() < 10);
+    intake.notify_watchers();
     assert!(!kept.load(Ordering::SeqCst));
     intake.set_gate(Gate::Open);
+    intake.notify_watchers();
     assert!(kept.load(Ordering::SeqCst));
+}
+
+#[test]
+fn a_submitter_notifies_no_watcher_and_the_end_of_the_event_loop_notifies_all() {
+    let ((intake, _, wakers), log) = (full_with_tasks(), vec![1; 60_000]);
+    let mut task = intake.submission(&log);
+    assert!(task.poll(&wakers[0]).is_pending());
+    intake.release(100_000);
+    let watcher = watch(&intake, log.len());
+    drop(task);
+    intake.stop();
+    assert!(!watcher.load(Ordering::SeqCst));
+    intake.discard();
+    assert!(watcher.load(Ordering::SeqCst));
 }
