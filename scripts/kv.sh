@@ -22,7 +22,7 @@ done
 [[ $port =~ ^[1-9][0-9]{0,4}$ && $port -le 65530 ]] || wrong_line "--port must be from 1 to 65530, not \"$port\""
 data=$(realpath -m -- "${data:-$root_dir/build/kv/$port}")
 names=(a b c)
-pids=()
+pids=() pid=''
 
 fail() {
   echo "kv.sh: $1" >&2
@@ -60,12 +60,6 @@ find_leader() {
   return 1
 }
 
-stop_replicas() {
-  local pid
-  for pid in $(jobs -pr); do kill "$pid" && kill -CONT "$pid" || :; done 2>/dev/null
-  wait
-}
-
 command -v redis-cli >/dev/null || need_tools redis-cli=redis-tools
 [ -n "$server" ] || build_server
 mkdir -p "$data"
@@ -78,7 +72,8 @@ host: {a: 127.0.0.1, b: 127.0.0.1, c: 127.0.0.1}"
 [ -e "$data/shard.yml" ] || echo "$configuration" >"$data/shard.yml"
 grep -qF "\"a:$((port + 3))\"" "$data/shard.yml" || fail "$data was made with another --port; use that one, or another --data"
 
-trap stop_replicas EXIT
+# A frozen replica has to continue before it can stop.
+trap 'for pid in $(jobs -pr); do kill "$pid" || continue; kill -CONT "$pid" || :; done 2>/dev/null; wait' EXIT
 trap 'exit 0' INT TERM
 for i in 0 1 2; do
   set_arguments "$i"
