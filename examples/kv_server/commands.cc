@@ -63,12 +63,12 @@ std::string set(Keyspace& keys, const Request& request) {
       throw CommandError("syntax error at '" + option + "'");
     }
   }
-  Entry entry{request[2], amount ? positive_deadline_of(expiry, *amount, keys.now()) : 0};
+  int64_t deadline = amount ? positive_deadline_of(expiry, *amount, keys.now()) : 0;
   const bool needs_old = returns_old || !condition.empty() || expiry == "keepttl";
   const std::optional<Entry> old = needs_old ? keys.get(request[1]) : std::nullopt;
-  if (old && expiry == "keepttl") entry.deadline = old->deadline;
+  if (old && expiry == "keepttl") deadline = old->deadline;
   const bool is_allowed = condition != (old ? "nx" : "xx");
-  if (is_allowed) keys.put(request[1], entry);
+  if (is_allowed) keys.put(request[1], request[2], deadline);
   if (returns_old) return reply_with(old);
   return is_allowed ? resp::kOk : resp::kNull;
 }
@@ -78,7 +78,7 @@ std::string setnx(Keyspace& keys, const Request& request) {
 }
 
 std::string setex(Keyspace& keys, const Request& request) {
-  keys.put(request[1], {request[3], positive_deadline_of(request[0], request[2], keys.now())});
+  keys.put(request[1], request[3], positive_deadline_of(request[0], request[2], keys.now()));
   return resp::kOk;
 }
 
@@ -95,7 +95,7 @@ std::string getdel(Keyspace& keys, const Request& request) {
 std::string append(Keyspace& keys, const Request& request) {
   Entry entry = keys.get(request[1]).value_or(Entry{});
   entry.value += request[2];
-  keys.put(request[1], entry);
+  keys.put(request[1], entry.value, entry.deadline);
   return resp::integer(static_cast<int64_t>(entry.value.size()));
 }
 
@@ -115,7 +115,7 @@ std::string add(Keyspace& keys, const Request& request) {
       __builtin_add_overflow(number, integer_of(entry.value), &number)) {
     throw CommandError("the counter would overflow");
   }
-  keys.put(request[1], {std::to_string(number), entry.deadline});
+  keys.put(request[1], std::to_string(number), entry.deadline);
   return resp::integer(number);
 }
 
@@ -139,7 +139,7 @@ std::string mget(Keyspace& keys, const Request& request) {
 
 std::string mset(Keyspace& keys, const Request& request) {
   if (request.size() % 2 == 0) throw CommandError("wrong number of arguments for 'mset' command");
-  for (size_t i = 1; i < request.size(); i += 2) keys.put(request[i], {request[i + 1]});
+  for (size_t i = 1; i < request.size(); i += 2) keys.put(request[i], request[i + 1], 0);
   return resp::kOk;
 }
 
@@ -166,14 +166,14 @@ std::string expire(Keyspace& keys, const Request& request) {
   if (deadline <= keys.now()) {
     keys.remove(request[1]);
   } else {
-    keys.put(request[1], {entry->value, deadline});
+    keys.put(request[1], entry->value, deadline);
   }
   return resp::integer(1);
 }
 
 std::string persist(Keyspace& keys, const Request& request) {
   const Entry entry = keys.get(request[1]).value_or(Entry{});
-  if (entry.deadline != 0) keys.put(request[1], {entry.value});
+  if (entry.deadline != 0) keys.put(request[1], entry.value, 0);
   return resp::integer(entry.deadline != 0);
 }
 

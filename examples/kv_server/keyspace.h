@@ -55,11 +55,13 @@ class Keyspace {
     return value ? decode(stored, std::move(*value)) : std::nullopt;
   }
 
-  void put(const std::string& key, const Entry& entry) {
-    if (entry.value.size() > Rows::kMaxValueBytes - kPrefix) {
+  void put(const std::string& key, std::string_view value, int64_t deadline) {
+    if (value.size() > Rows::kMaxValueBytes - kPrefix) {
       throw std::invalid_argument("a value can have at most 31,992 bytes");
     }
-    rows_.put(row_key(key), encode_number(entry.deadline, kPrefix) + entry.value);
+    std::string stored = encode_number(deadline, kPrefix);
+    stored += value;
+    rows_.put(row_key(key), std::move(stored));
   }
 
   void remove(const std::string& key) { rows_.remove(row_key(key)); }

@@ -1,7 +1,7 @@
 // The rows of the store on a Shard, and transactions on them. The caller does the locking.
 #pragma once
 
-#include <map>
+#include <algorithm>
 #include <memory>
 #include <stdexcept>
 #include <utility>
@@ -15,26 +15,37 @@ namespace kv {
 // written, so capturing a snapshot takes the same short time for any amount of data.
 class MemoryTable {
  public:
-  using Page = std::map<std::string, std::string>;
+  using SharedRow = std::shared_ptr<const Rows::Row>;
+  // In the order of the keys. Their first eight bytes are repeated here, so that a search does not
+  // have to visit the rows.
+  using Page = std::vector<std::pair<uint64_t, SharedRow>>;
   static constexpr size_t kPages = 1 << 14;
 
   static size_t page_of(const std::string& key) { return Reader(key).number(2) >> 2; }
 
+  // The position of the first row from `key` on, and whether that row has this key.
+  static std::pair<ptrdiff_t, bool> search(const Page& rows, const std::string& key) {
+    const uint64_t prefix = Reader(key).number(8);
+    const auto found = std::partition_point(rows.begin(), rows.end(), [&](const auto& slot) {
+      return slot.first == prefix ? slot.second->key < key : slot.first < prefix;
+    });
+    const bool is_equal =
+        found != rows.end() && found->first == prefix && found->second->key == key;
+    return {found - rows.begin(), is_equal};
+  }
+
   const Page& page(size_t index) const { return *pages_[index]; }
   void clear_page(size_t index) { pages_[index] = empty_; }
 
-  // Sets or removes a row, and returns its former value.
-  std::optional<std::string> exchange(const std::string& key, std::optional<std::string> value) {
+  // Sets the row with this key, or removes it if `row` is null. Returns the former one.
+  SharedRow exchange(const std::string& key, const SharedRow& row) {
     std::shared_ptr<Page>& rows = pages_[page_of(key)];
     if (rows.use_count() > 1) rows = std::make_shared<Page>(*rows);
-    const auto [row, is_new] = rows->try_emplace(key);
-    std::optional<std::string> former;
-    if (!is_new) former = std::move(row->second);
-    if (value) {
-      row->second = std::move(*value);
-    } else {
-      rows->erase(row);
-    }
+    const auto [position, exists] = search(*rows, key);
+    auto slot = rows->begin() + position;
+    if (!exists) slot = rows->emplace(slot, Reader(key).number(8), nullptr);
+    SharedRow former = std::exchange(slot->second, row);
+    if (!row) rows->erase(slot);
     return former;
   }
 
@@ -55,12 +66,15 @@ class MemoryTransaction : public Rows {
   std::optional<std::string> get(const std::string& key) override {
     count(key.size(), 0);
     const MemoryTable::Page& page = table_.page(MemoryTable::page_of(key));
-    const auto row = page.find(key);
-    return row == page.end() ? std::nullopt : std::optional(row->second);
+    const auto [position, exists] = MemoryTable::search(page, key);
+    return exists ? std::optional(page[position].second->value) : std::nullopt;
   }
 
-  void put(const std::string& key, std::string value) override { write(key, std::move(value)); }
-  void remove(const std::string& key) override { write(key, std::nullopt); }
+  void put(const std::string& key, std::string value) override {
+    write(key, std::make_shared<Row>(Row{key, std::move(value)}));
+  }
+
+  void remove(const std::string& key) override { write(key, nullptr); }
 
   std::vector<Row> scan(const std::string& from, const std::string& before, size_t limit) override {
     count(0, 0);
@@ -68,9 +82,10 @@ class MemoryTransaction : public Rows {
     for (size_t index = MemoryTable::page_of(from); index < MemoryTable::kPages; ++index) {
       const MemoryTable::Page& page = table_.page(index);
       if (page.empty()) continue;
-      for (auto row = page.lower_bound(from); row != page.end(); ++row) {
-        if (rows.size() == limit || (!before.empty() && row->first >= before)) return rows;
-        rows.push_back({row->first, row->second});
+      for (size_t i = MemoryTable::search(page, from).first; i < page.size(); ++i) {
+        const Row& row = *page[i].second;
+        if (rows.size() == limit || (!before.empty() && row.key >= before)) return rows;
+        rows.push_back(row);
       }
     }
     return rows;
@@ -78,15 +93,17 @@ class MemoryTransaction : public Rows {
 
   void roll_back() {
     for (; !undo_.empty(); undo_.pop_back()) {
-      table_.exchange(undo_.back().first, std::move(undo_.back().second));
+      const auto& [former, written] = undo_.back();
+      if (former || written) table_.exchange((former ? former : written)->key, former);
     }
   }
 
  private:
-  void write(const std::string& key, std::optional<std::string> value) {
+  void write(const std::string& key, MemoryTable::SharedRow row) {
     if (access_ == kReadOnly) throw NeedsWrite();
-    count(key.size(), value ? value->size() : 0);
-    undo_.emplace_back(key, table_.exchange(key, std::move(value)));
+    count(key.size(), row ? row->value.size() : 0);
+    MemoryTable::SharedRow former = table_.exchange(key, row);
+    undo_.emplace_back(std::move(former), std::move(row));
   }
 
   void count(size_t key_bytes, size_t value_bytes) {
@@ -99,7 +116,7 @@ class MemoryTransaction : public Rows {
 
   MemoryTable& table_;
   const Access access_;
-  std::vector<std::pair<std::string, std::optional<std::string>>> undo_;
+  std::vector<std::pair<MemoryTable::SharedRow, MemoryTable::SharedRow>> undo_;
   size_t operations_ = 0;
   size_t bytes_ = 0;
 };

@@ -75,14 +75,14 @@ class ShardDatabase {
     throw std::runtime_error("the data is from a later version of kv_server, or another program");
   }
 
-  static Transaction decode(Reader& reader) {
-    Transaction transaction{{}, reader.number(1) != 0};
-    for (size_t requests = reader.number(4); requests > 0; --requests) {
-      Request& request = transaction.requests.emplace_back();
-      request.reserve(4);
-      for (size_t left = reader.number(4); left > 0; --left) request.emplace_back(reader.string());
+  // Reuses the memory of the last transaction.
+  static void decode(Reader& reader, Transaction& transaction) {
+    transaction.is_multi = reader.number(1) != 0;
+    transaction.requests.resize(reader.number(4));
+    for (Request& request : transaction.requests) {
+      request.resize(reader.number(4));
+      for (std::string& argument : request) argument = reader.string();
     }
-    return transaction;
   }
 
   std::string run(std::string_view log, MemoryTransaction::Access access) {
@@ -90,8 +90,9 @@ class ShardDatabase {
     check_format(reader.number(1));
     const auto now = static_cast<int64_t>(reader.number(8));
     std::string response;
+    Transaction transaction;
     for (size_t bytes_read = 0; !reader.at_end() && bytes_read < kBatchReadBytes;) {
-      const Transaction transaction = decode(reader);
+      decode(reader, transaction);
       const std::lock_guard lock(mutex_);
       MemoryTransaction rows(table_, access);
       Keyspace keys(rows, now);
@@ -117,9 +118,9 @@ class ShardDatabase {
       output.write(encode_number(kFormat, 1));
       for (; index < MemoryTable::kPages; release(index++)) {
         std::string bytes;
-        for (const auto& [key, value] : captured_.page(index)) {
-          append_string(bytes, key);
-          append_string(bytes, value);
+        for (const auto& [prefix, row] : captured_.page(index)) {
+          append_string(bytes, row->key);
+          append_string(bytes, row->value);
         }
         output.write(bytes);
       }
@@ -138,7 +139,7 @@ class ShardDatabase {
     MemoryTable loaded;
     for (std::string header = input.read(4); !header.empty(); header = input.read(4)) {
       const std::string key = read_string(header);
-      loaded.exchange(key, read_string(input.read(4)));
+      loaded.exchange(key, std::make_shared<Rows::Row>(Rows::Row{key, read_string(input.read(4))}));
     }
     const std::lock_guard lock(mutex_);
     std::swap(table_, loaded);
@@ -147,7 +148,9 @@ class ShardDatabase {
   uint64_t digest() const {
     uint64_t hash = 0;
     for (size_t i = 0; i < MemoryTable::kPages && !mako_raft_digest_is_cancelled(); ++i) {
-      for (const auto& [key, value] : table_.page(i)) hash += hash_bytes(value, hash_bytes(key));
+      for (const auto& [prefix, row] : table_.page(i)) {
+        hash += hash_bytes(row->value, hash_bytes(row->key));
+      }
     }
     return hash;
   }
