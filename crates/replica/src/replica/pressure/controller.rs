@@ -68,6 +68,8 @@ struct Stream {
     own: Window,
     successor: Window,
     obstacle: Option<Obstacle>,
+    /// Replaces the windows once that obstacle has lasted.
+    blocked_limit: Option<Amount>,
     /// These count ticks, so that a pause of the whole process is not blamed on a host.
     own_stalled_ms: u64,
     successor_stalled_ms: u64,
@@ -85,6 +87,7 @@ impl Stream {
             own: Window::after(submitted),
             successor: Window::after(submitted),
             obstacle: None,
+            blocked_limit: None,
             own_stalled_ms: 0,
             successor_stalled_ms: 0,
             overrun: None,
@@ -104,21 +107,26 @@ impl Stream {
             self.own.resume(view.now);
         }
         if std::mem::replace(&mut self.obstacle, obstacle) != obstacle {
-            self.own_stalled_ms = 0;
+            (self.own_stalled_ms, self.blocked_limit) = (0, None);
         }
         self.own.advance(self.decided_logs.saturating_sub(waiting), rule, view.now);
     }
 
-    /// The limit while the host is blocked. It widens gradually if the cause may be a mere pause,
-    /// which would otherwise let in a backlog of any length.
-    fn blocked_limit(&self) -> Option<Amount> {
-        let obstacle = self.obstacle?;
+    /// Widens the limit while the host is blocked. It does so gradually if the cause may be a mere
+    /// pause, which would otherwise let in a backlog of any length.
+    fn wait_for(&mut self, obstacle: Obstacle, elapsed_ms: u64) {
         let period_ms = if obstacle == Obstacle::Digest { DIGEST_BLOCKED_MS } else { BLOCKED_MS };
-        match (self.own_stalled_ms / period_ms, obstacle) {
-            (0, _) => None,
-            (_, Obstacle::Callback(..)) if !self.own.is_slow() => Some(Amount::MAX),
-            (periods, _) => Some(self.own.doubled_limit(periods)),
+        let periods = self.own_stalled_ms / period_ms;
+        self.own_stalled_ms += elapsed_ms;
+        if self.own_stalled_ms / period_ms == periods {
+            return;
         }
+        // One long log can exceed the window many times.
+        let limit = self.blocked_limit.unwrap_or(self.own.limit()).at_least(self.submitted);
+        self.blocked_limit = Some(match obstacle {
+            Obstacle::Callback(..) if !self.own.is_slow() => Amount::MAX,
+            _ => limit.plus(limit.minus(self.own.applied())),
+        });
     }
 
     fn unapplied_logs(&self) -> usize {
@@ -196,8 +204,8 @@ impl Pressure {
 
     pub fn tick(&mut self, elapsed_ms: u64) {
         for stream in self.streams.values_mut() {
-            if stream.obstacle.is_some() {
-                stream.own_stalled_ms += elapsed_ms;
+            if let Some(obstacle) = stream.obstacle {
+                stream.wait_for(obstacle, elapsed_ms);
             }
             if stream.successor.has_backlog() {
                 stream.successor_stalled_ms += elapsed_ms;
@@ -273,7 +281,7 @@ impl Pressure {
         self.waits_for_successor = false;
         for stream in self.streams.values_mut() {
             let lifted =
-                if self.horizon_ms == 0 { Some(Amount::MAX) } else { stream.blocked_limit() };
+                if self.horizon_ms == 0 { Some(Amount::MAX) } else { stream.blocked_limit };
             let mut limit = lifted.unwrap_or(stream.own.limit());
             let mut guaranteed = if stream.own.is_measured() { 1 } else { FIRST_LOGS };
             let is_moving = |it: Successor| stream.successor_stalled_ms < timeout_ms + it.delay_ms;

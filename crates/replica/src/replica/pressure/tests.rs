@@ -264,6 +264,15 @@ fn a_digest_does_not_lift_the_window_but_lets_no_submitter_time_out() {
 }
 
 #[test]
+fn a_digest_lets_no_submitter_of_long_logs_time_out() {
+    let mut model = Model::new([BLOCKED, 1], 1);
+    model.view.is_hashing = true;
+    for _ in 0..2 {
+        assert_eq!(model.run(9_000, 1, 40_000).0, 4);
+    }
+}
+
+#[test]
 fn without_commits_the_window_widens_only_before_the_announcement() {
     for (is_announced, factor) in [(false, 32), (true, 1)] {
         let mut model = Model::new([1; 2], 10_000);

@@ -85,11 +85,6 @@ impl Window {
         self.applied.plus(self.size)
     }
 
-    /// The limit if the window were doubled this many times.
-    pub fn doubled_limit(&self, times: u64) -> Amount {
-        self.applied.plus(self.size.scaled(1 << times.min(63), 1))
-    }
-
     pub fn is_measured(&self) -> bool {
         self.is_slow.is_some()
     }
