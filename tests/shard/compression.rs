@@ -139,10 +139,7 @@ fn a_link_sends_no_more_than_its_limit() {
 #[test]
 fn a_link_that_cannot_keep_up_compresses_short_logs() {
     let layout = Layout::new();
-    // On a busy machine, back-pressure could slow the logs down before the link does.
-    let replicas = start(|name| {
-        builder(&layout, name, "lz4").set("link_bytes_per_s", "1MiB").set("apply_backlog_ms", "0")
-    });
+    let replicas = start(|name| builder(&layout, name, "lz4").set("link_bytes_per_s", "1MiB"));
     wait_for_level_9(&layout, &replicas[0]);
     let logs = vec!["x".repeat(200); 20_000];
     write_all(&replicas[0], &logs);
