@@ -62,7 +62,8 @@ lint_python() {
   tools=$root_dir/build/tools/$(IFS=_ && echo "${packages[*]//==/-}")
   if [ ! -x "$tools/bin/ruff" ]; then
     python3 -m pip --version >/dev/null 2>&1 || need_tools python3-pip
-    python3 -m pip install --quiet --disable-pip-version-check --no-compile --target "$tools" "${packages[@]}" || return
+    PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --disable-pip-version-check --no-compile \
+      --target "$tools" "${packages[@]}" || return
   fi
   mapfile -t files < <(linted '*.py')
   mapfile -t sources < <(linted 'tools/*.py')

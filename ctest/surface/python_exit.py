@@ -15,7 +15,12 @@ called = threading.Event()
 
 
 @ctypes.CFUNCTYPE(
-    ctypes.c_uint32, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_uint32, ctypes.c_uint64
+    ctypes.c_uint32,
+    ctypes.c_void_p,
+    ctypes.c_void_p,
+    ctypes.c_size_t,
+    ctypes.c_uint32,
+    ctypes.c_uint64,
 )
 def on_log(_context, _log, _length, _partition, _slot):
     submit()
@@ -55,7 +60,9 @@ with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:
         f"host: {{localhost: 127.{16 + (pid >> 8) % 200}.{pid & 255}.9}}\n"
     )
     file.flush()
-    check(library.mako_raft_setup(3, (ctypes.c_char_p * 3)(b"host", b"-f", file.name.encode()), None))
+    check(
+        library.mako_raft_setup(3, (ctypes.c_char_p * 3)(b"host", b"-f", file.name.encode()), None)
+    )
 check(library.mako_raft_register_for_leader(on_log, None, None, 0))
 check(library.mako_raft_register_for_follower(on_log, None, None, 0))
 check(library.mako_raft_register_leader_election_callback(on_election, None, None))
