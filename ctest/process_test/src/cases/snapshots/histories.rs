@@ -36,8 +36,11 @@ fn a_replica_that_contradicts_a_restored_majority_stays_out(plan: Plan) {
         shard.start(2);
         let has_conflict = || shard.try_tool(0, "status -f shard.yml").status.code() == Some(4);
         shard.wait("exit status 4", has_conflict);
-        let text = shard.tool(0, "status -f shard.yml", 4);
-        assert!(text.contains("Excluded: p2.") && !text.contains("p2 is catching"), "{text}");
+        // The contradiction is reported at once, but p2 yields only after it has read its Raft log.
+        let text = shard.wait_for("the exclusion", || {
+            Some(shard.tool(0, "status -f shard.yml", 4)).filter(|it| it.contains("Excluded: p2."))
+        });
+        assert!(!text.contains("p2 is catching"), "{text}");
         assert_ne!(shard[2].page("/ready").unwrap(), "ok\n");
         assert!(shard.tool(2, "backup -f shard.yml -P p2 -o -", 1).contains("with -r"));
         assert!(shard.tool(0, "backup -f shard.yml -o -", 0).contains("histories contradict"));
