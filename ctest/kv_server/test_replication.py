@@ -69,6 +69,26 @@ def test_a_replica_without_peers_answers_and_stops(new_shard):
     assert replica.stop(signal.SIGTERM) == 0
 
 
+def test_a_clean_stop_answers_every_write_that_it_has_executed(shard):
+    leader = shard.leader()
+    client, replies = leader.connect(), []
+
+    def write():
+        with pytest.raises(ConnectionError):
+            while True:
+                client.send(*[["INCR", "n"]] * 1000)
+                for _ in range(1000):
+                    replies.append(client.receive())
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        wait_for("a reply", lambda: len(replies) > 0)
+        assert leader.stop(signal.SIGTERM) == 0
+        writer.result()
+    executed = sum(isinstance(reply, int) for reply in replies)
+    assert shard.leader().call("GET", "n") == b"%d" % executed
+
+
 def test_a_full_queue_only_delays_requests(new_shard):
     leader = new_shard(queue_bytes="64 KiB").leader()
 
