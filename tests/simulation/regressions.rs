@@ -24,6 +24,24 @@ fn a_learner_that_keeps_up_with_a_fast_log_becomes_a_voter() {
     assert!(newcomer_has_a_seat());
 }
 
+/// A partition that was starved would stop the watermark.
+#[test]
+fn a_shard_keeps_acknowledging_while_compression_is_its_bottleneck() {
+    let features = [Feature::Watermark, Feature::Compression];
+    let mut plan = Plan { partitions: 4, apply_us: 1, ..Plan::fixed(1, &features) };
+    (plan.load.gap_us, plan.load.burst, plan.load.batch) = (2_000, 4, 1);
+    (plan.load.log_bytes, plan.load.fragment_bytes) = (400, 64);
+    plan.limits.queue_bytes = 8 << 10;
+    let mut world = World::new(plan, Detail::Nothing);
+    (0..3).for_each(|machine| world.start(machine));
+    world.run_ms(2_000).unwrap();
+    for second in 0..3 {
+        let before = world.cx.shards[0].served_us;
+        world.run_ms(1_000).unwrap();
+        assert!(world.cx.shards[0].served_us > before, "nothing is served in second {second}");
+    }
+}
+
 /// Whether the third process votes two seconds after its start, with both followers on slow lines.
 pub fn newcomer_has_a_seat() -> bool {
     let mut world = fast_log_and_a_newcomer(6, 60_000);

@@ -47,7 +47,8 @@ pub struct Intakes {
     is_stopped: bool,
     wants_compression: bool,
     compresses: bool,
-    compressing: usize,
+    /// The partition of each chunk that awaits its compression, oldest first.
+    compressing: VecDeque<usize>,
     queues: Vec<Queue>,
     refuses_next: bool,
     refusals: Vec<RefusalKind>,
@@ -67,7 +68,7 @@ impl Intakes {
             is_stopped: false,
             wants_compression: plan.has(Feature::Compression),
             compresses: false,
-            compressing: 0,
+            compressing: VecDeque::new(),
             queues: (0..plan.partitions).map(|_| Queue::default()).collect(),
             refuses_next: false,
             refusals: Vec::new(),
@@ -168,7 +169,7 @@ impl Intakes {
         }
         let is_compressing =
             self.compresses && !chunk.is_promise() && cx.random.chance(COMPRESSED_PERMILLE);
-        self.compressing += usize::from(is_compressing);
+        self.compressing.extend(is_compressing.then_some(partition));
         self.account.queued(partition, chunk.queued_bytes);
         self.queues[partition].sealed.push_back(Queued { chunk, is_compressing });
     }
@@ -200,21 +201,22 @@ impl Intakes {
     // The compression thread.
 
     pub fn is_compressing(&self) -> bool {
-        self.compressing > 0
+        !self.compressing.is_empty()
     }
 
-    /// Several threads compress, so any chunk may be the next to finish.
+    /// Four threads take the chunks of all partitions in order, and any of them may finish first.
     pub fn compress_one(&mut self, cx: &mut Context) {
-        let queued = self.queues.iter_mut().flat_map(|it| &mut it.sealed);
-        let at = cx.random.below(self.compressing.clamp(1, 4));
-        let Some(queued) = queued.filter(|it| it.is_compressing).nth(at) else { return };
+        let at = cx.random.below(self.compressing.len().clamp(1, 4));
+        let Some(partition) = self.compressing.remove(at) else { return };
+        let earlier = self.compressing.range(..at).filter(|&&it| it == partition).count();
+        let mut waiting = self.queues[partition].sealed.iter_mut().filter(|it| it.is_compressing);
+        let queued = waiting.nth(earlier).expect("every job has a chunk");
         let encoder = &mut Encoder::new(Compression::Lz4);
         if let Some(smaller) = compress(&queued.chunk, encoder, BytesMut::with_capacity) {
             queued.chunk = smaller.with_checksum();
             cx.count(Count::Compressed);
         }
         (queued.is_compressing, self.wakes_loop) = (false, true);
-        self.compressing -= 1;
     }
 
     // The event loop's side.
@@ -275,7 +277,10 @@ impl Intakes {
             return None;
         }
         let Queued { chunk, is_compressing } = sealed.pop_front()?;
-        self.compressing -= usize::from(is_compressing);
+        if is_compressing {
+            let at = self.compressing.iter().position(|&it| it == partition);
+            self.compressing.remove(at.expect("the chunk has a job"));
+        }
         Some(chunk)
     }
 
