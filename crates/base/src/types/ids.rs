@@ -78,6 +78,8 @@ impl Level {
     /// Histories, links and drains in a standing, shortfalls in a report, and heartbeats and incarnations between shards.
     /// They concern single links, so the shard need not be at this level.
     pub const OBSERVATIONS: Level = Level::HOST_FORMATS;
+    /// Checkpoints that do not rewrite the entries after them.
+    pub const LIGHT_CHECKPOINTS: Level = Level(11);
 }
 
 /// The levels that a process speaks, both ends included.
@@ -91,7 +93,7 @@ pub struct Levels {
 
 impl Levels {
     /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level::HOST_FORMATS };
+    pub const OURS: Levels = Levels { min: Level(0), max: Level::LIGHT_CHECKPOINTS };
 
     /// It understands what `level` added.
     pub fn know(self, level: Level) -> bool {
