@@ -1,6 +1,7 @@
 //! What the library asks of the operating system beside files, sockets and threads. Imports nothing of ours.
 //!
 //! - `affinity.rs`: the cores on which a thread runs
+//! - `aligned.rs`: memory for direct I/O
 //! - `cancel.rs`: threads that the host cancels
 //! - `descriptors.rs`: the numbers of open files and sockets
 //! - `exit.rs`: being the first to run when the process exits
@@ -17,6 +18,7 @@
 #![allow(unsafe_code)]
 
 pub mod affinity;
+pub mod aligned;
 pub mod cancel;
 pub mod descriptors;
 pub mod exit;

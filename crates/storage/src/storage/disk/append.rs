@@ -1,12 +1,12 @@
 //! The open log: its life from `open` to `close`, and the way of a write to the disk.
 
-use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::Arc;
 
 use raft::eraftpb::{Entry, HardState};
 
+use super::appender::Appender;
 use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{FileSystem, LockError, LockGuard, LogFile, OpenMode};
@@ -39,6 +39,8 @@ use crate::storage::OlderEntries;
 const RESERVE_BYTES: u64 = 2 * HEADER_BYTES as u64;
 /// The buffer that is kept between appends has at most this much.
 const BUFFER_KEEP_BYTES: usize = 4 << 20;
+/// Smaller writes gain little from direct I/O, and would first have to wait for a cached write to the same block.
+const DIRECT_BYTES_MIN: u64 = 32 << 10;
 /// What the system is told at once that it need not keep.
 const FORGET_BYTES: u64 = 256 << 10;
 /// What the system keeps, or not.
@@ -64,6 +66,7 @@ pub struct DiskLog {
     /// `META` as this opening wrote it. Held open: a file that is put in its place can't get its number.
     meta_file: (PathBuf, Arc<dyn LogFile>),
     segment: Segment,
+    appender: Appender,
     lengths: SegmentLengths,
     /// The length up to which the segment is used.
     capacity: u64,
@@ -160,7 +163,10 @@ impl DiskLog {
         if found.first_segment > 1 {
             preparer.remove_before(found.first_segment, 0);
         }
+        let mut appender = Appender::new(options.segment_bytes);
+        appender.seek(&*found.segment.file, found.end).map_err(|e| DiskError::io("read", &found.segment.path, e))?;
         let log = DiskLog {
+            appender,
             shared,
             snapshots,
             spares,
@@ -531,9 +537,14 @@ impl DiskLog {
             return Ok(());
         }
         let segment = &self.segment;
-        let mut slices = encoder.slices();
-        slices.extend(padding(self.offset, self.offset + bytes, self.capacity));
-        segment.file.write_at(&slices, self.offset).map_err(|e| DiskError::io("write", &segment.path, e))?;
+        // The threshold is lower only for the tiny segments of tests and of the simulator.
+        let is_large = bytes >= DIRECT_BYTES_MIN.min(self.options.segment_bytes / 32);
+        let written = if is_large && self.options.durability == Durability::Fsync {
+            self.appender.append_direct(&*segment.file, &encoder.slices(), self.offset, self.capacity)
+        } else {
+            self.appender.append(&*segment.file, &encoder.slices(), self.offset, self.capacity)
+        };
+        written.map_err(|e| DiskError::io("write", &segment.path, e))?;
         encoder.clear();
         self.offset += bytes;
         self.unsynced_bytes += bytes;
@@ -564,6 +575,7 @@ impl DiskLog {
         let next = self.preparer.take(self.segment.number + 1, spare_bytes)?;
         self.write_mark(Kind::Rolled)?;
         let start = Position { segment: next.number, offset: RECORDS_START as u32 };
+        self.appender.seek(&*next.file, RECORDS_START).map_err(|e| DiskError::io("read", &next.path, e))?;
         let full = std::mem::replace(&mut self.segment, next);
         if self.options.durability == Durability::Fsync {
             full.sync()?;
@@ -579,14 +591,6 @@ impl DiskLog {
         self.capacity = self.lengths.of(self.segment.number);
         Ok(())
     }
-}
-
-/// Zeros for the rest of a page that the write from `start` to `end` begins. In a reused segment, the kernel would otherwise
-/// first read that page from the disk.
-fn padding(start: u64, end: u64, capacity: u64) -> Option<IoSlice<'static>> {
-    static ZEROS: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
-    let bytes = end.next_multiple_of(PAGE_BYTES).min(capacity).saturating_sub(end);
-    (page_start(end) >= start && bytes > 0).then(|| IoSlice::new(&ZEROS[..bytes as usize]))
 }
 
 fn page_start(offset: u64) -> u64 {

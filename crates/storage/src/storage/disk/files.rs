@@ -2,6 +2,7 @@
 //!
 //! The other implementation, in memory and with crashes, is [`super::simulated`].
 
+mod direct;
 mod in_place;
 
 use std::fs::{File, Metadata};
@@ -11,8 +12,9 @@ use std::os::fd::OwnedFd;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::RwLock;
 use rustix::fs::{Advice, AtFlags, Dir, FallocateFlags, FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 use rustix::process::{getrlimit, Resource};
@@ -22,6 +24,9 @@ use super::directory::{holder, ownership};
 use super::room;
 use crate::storage::lease;
 use crate::sys::descriptors;
+
+/// The unit of direct I/O.
+pub const BLOCK_BYTES: usize = 4096;
 
 /// Where directories of log files are. Paths are whole paths; methods may be called from any thread.
 pub trait FileSystem: Send + Sync {
@@ -72,6 +77,11 @@ pub trait LogFile: Send + Sync {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
     /// Writes all the pieces, one behind the other, from `offset` on.
     fn write_at(&self, pieces: &[IoSlice<'_>], offset: u64) -> io::Result<()>;
+    /// Writes without the page cache, and still needs a sync. The address, the length and the offset are multiples of
+    /// [`BLOCK_BYTES`]. After an error of the kind `Unsupported`, write the same bytes with [`Self::write_at`].
+    fn write_direct(&self, _blocks: &[u8], _offset: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Makes the data written so far, and the length, durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
     /// These bytes are synced and are not read soon: the system need not keep them in memory.
@@ -301,9 +311,16 @@ impl LockGuard for RealLock {}
 struct RealFile {
     file: File,
     is_optional: bool,
+    suits_direct_io: OnceLock<bool>,
+    /// Held exclusively while the descriptor has `O_DIRECT`, with which other reads and writes would fail.
+    mode: RwLock<()>,
 }
 
 impl RealFile {
+    fn new(file: OwnedFd, is_optional: bool) -> Self {
+        Self { file: file.into(), is_optional, suits_direct_io: OnceLock::new(), mode: RwLock::new(()) }
+    }
+
     fn grow<T>(&self, operation: impl Fn() -> io::Result<T>) -> io::Result<T> {
         if self.is_optional { operation() } else { reclaiming(&self.file, operation) }
     }
@@ -311,16 +328,17 @@ impl RealFile {
 
 /// An open file of the log.
 pub(in crate::storage) fn real_file(file: OwnedFd) -> Arc<dyn LogFile> {
-    Arc::new(RealFile { file: file.into(), is_optional: false })
+    Arc::new(RealFile::new(file, false))
 }
 
 /// A file that a backup writes. It takes no space back from backups, since it would wait for its own lease.
 pub(in crate::storage) fn optional_file(file: OwnedFd) -> Arc<dyn LogFile> {
-    Arc::new(RealFile { file: file.into(), is_optional: true })
+    Arc::new(RealFile::new(file, true))
 }
 
 impl LogFile for RealFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        let _buffered = self.mode.read();
         let mut done = 0;
         while done < buffer.len() {
             match self.file.read_at(&mut buffer[done..], offset + done as u64) {
@@ -338,9 +356,23 @@ impl LogFile for RealFile {
         RealFiles.check_length(offset + bytes)?;
         let mut at = offset;
         for group in pieces.chunks(PIECES_MAX) {
-            at += self.grow(|| write_group(&self.file, group, at))?;
+            at += self.grow(|| {
+                let _buffered = self.mode.read();
+                write_group(&self.file, group, at)
+            })?;
         }
         Ok(())
+    }
+
+    fn write_direct(&self, blocks: &[u8], offset: u64) -> io::Result<()> {
+        if !self.suits_direct_io.get_or_init(|| direct::is_useful(&self.file)) {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+        RealFiles.check_length(offset + blocks.len() as u64)?;
+        self.grow(|| {
+            let _direct = self.mode.write();
+            direct::write(&self.file, blocks, offset)
+        })
     }
 
     fn sync(&self) -> io::Result<()> {

@@ -29,6 +29,7 @@
 //! which it does every second. With [`Durability::Fsync`], a log that was closed with [`DiskLog::close`] has no such blind spot.
 
 mod append;
+pub(super) mod appender;
 mod beginning;
 mod directory;
 pub mod error;

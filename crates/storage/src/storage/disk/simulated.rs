@@ -17,7 +17,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, MutexGuard};
 use rustix::io::Errno;
 
-use super::files::{FileIdentity, FileSystem, LockError, LockGuard, LogFile, OpenDirectory, OpenMode};
+use super::files::{FileIdentity, FileSystem, LockError, LockGuard, LogFile, OpenDirectory, OpenMode, BLOCK_BYTES};
 
 /// What a disk writes all of or nothing of.
 pub const SECTOR_BYTES: usize = 512;
@@ -50,6 +50,8 @@ struct Disk {
     operations: u64,
     before_sync: Option<Arc<dyn Fn() + Send + Sync>>,
     copies_on_write: bool,
+    direct_writes: u64,
+    direct_writes_max: Option<u64>,
 }
 
 #[derive(Clone, Default)]
@@ -244,6 +246,17 @@ impl SimulatedFiles {
     /// What is written over something takes other blocks from now on.
     pub fn copy_on_write(&self) {
         self.disk.lock().copies_on_write = true;
+    }
+
+    /// The file system refuses direct I/O after this many more direct writes, or with `None` never.
+    pub fn limit_direct_writes(&self, count: Option<u64>) {
+        let mut disk = self.disk.lock();
+        disk.direct_writes_max = count.map(|count| disk.direct_writes + count);
+    }
+
+    /// The number of direct writes that were not refused.
+    pub fn direct_writes(&self) -> u64 {
+        self.disk.lock().direct_writes
     }
 
     /// How many operations that change something (creations, writes, syncs, renames, ...) there were.
@@ -676,9 +689,23 @@ impl LogFile for SimulatedFile {
         if !bytes.is_empty() {
             let contents = disk.files.get_mut(&self.file).expect("open files are kept until a crash");
             apply(&mut contents.current, offset, &bytes);
+            contents.forgotten = contents.forgotten.min(offset as u64);
             contents.unsynced.push((offset, bytes));
         }
         result
+    }
+
+    /// The blocks reach only the device's cache, so a crash tears them like any other write.
+    fn write_direct(&self, blocks: &[u8], offset: u64) -> io::Result<()> {
+        let numbers = [blocks.as_ptr().addr(), blocks.len(), offset as usize];
+        assert!(numbers.iter().all(|it| it.is_multiple_of(BLOCK_BYTES)), "an unaligned direct write: {numbers:?}");
+        let mut disk = self.disk()?;
+        if disk.direct_writes_max == Some(disk.direct_writes) {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+        disk.direct_writes += 1;
+        drop(disk);
+        self.write_at(&[IoSlice::new(blocks)], offset)
     }
 
     fn sync(&self) -> io::Result<()> {
