@@ -103,9 +103,7 @@ fn the_report_shows_the_results_and_is_regenerated_with_notes_and_other_systems(
     std::fs::write(folder.path().join("performance.md"), format!("{first}It is the kernel.\n"))
         .unwrap();
     let goals = printed(&["report", out]);
-    for part in
-        ["| p50 latency relative to the round-trip", "| Failover time: median", "of full load"]
-    {
+    for part in ["| Peak memory of a replica", "| Failover time: median", "of full load"] {
         assert!(goals.contains(part), "no \"{part}\" in\n{goals}");
     }
     let second = read(folder.path(), "performance.md");

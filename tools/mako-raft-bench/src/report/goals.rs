@@ -5,7 +5,7 @@
 use serde::Serialize;
 
 use crate::figures::{text, Figures};
-use crate::suite::plan::{CXX, GROWING, GROWING_FLOOR, HOPS};
+use crate::suite::plan::{CXX, GROWING, GROWING_FLOOR};
 
 use super::results::{bandwidth, p50, p99, peak_mib, rate, Results, Spread};
 
@@ -185,7 +185,6 @@ fn floor(
 }
 
 fn latency(results: &Results) -> Vec<Measure> {
-    let small = "floor latency/100";
     let open = |what, cell: &str, number: fn(&Figures) -> f64, goal| Measure {
         what,
         taken: Taken::number(results, cell, number, 1e-6),
@@ -195,22 +194,6 @@ fn latency(results: &Results) -> Vec<Measure> {
         floor: floor(results, "floor latency/tpcc", number, text::time),
     };
     vec![
-        Measure {
-            what: "p50 latency relative to the round-trip baseline: 100 B, 1 outstanding",
-            taken: Taken::ratio(results, "latency/100", small, p50, 1.0),
-            unit: "x",
-            goal: (2.0, "2x"),
-            better: Better::Less,
-            floor: floor(results, small, p50, text::time),
-        },
-        Measure {
-            what: "p50 latency relative to the threaded round-trip baseline: 100 B, 1 outstanding",
-            taken: Taken::ratio(results, "latency/100", HOPS, p50, 1.0),
-            unit: "x",
-            goal: (1.2, "1.2x"),
-            better: Better::Less,
-            floor: floor(results, HOPS, p50, text::time),
-        },
         open(
             "p50 latency: 286,208 B, 191 logs/s offered, Raft log full",
             "latency/tpcc",
@@ -390,21 +373,18 @@ mod tests {
 
     #[test]
     fn a_ratio_is_judged_by_its_median_and_shown_beside_its_floor() {
+        let series = |name: &str, rates: [f64; 3]| {
+            let repeats = rates.map(|mb_per_s| Some(Figures { mb_per_s, ..Figures::default() }));
+            Series { repeats: repeats.to_vec(), ..Series::of_floor(name, "") }
+        };
         let mut results = Results::default();
-        results.series.push(with_p50("floor latency/100", &[30, 40, 30]));
-        results.series.push(with_p50("latency/100", &[60, 120, 75]));
+        results.series.push(series("durable/rate", [60.0, 190.0, 75.0]));
+        assert!(judge(&results).is_empty(), "the baseline was not measured");
+        results.series.push(series("floor durable/1048576 by three", [100.0, 200.0, 100.0]));
         let goals = judge(&results);
-        let goal = goal(&goals, "the round-trip baseline");
-        assert_eq!((goal.reached, goal.measured.as_str()), ("no", "2.50x (2.00 to 3.00)"));
-        assert_eq!(goal.floor, "30 µs");
-        assert!(
-            !goals.iter().any(|goal| goal.what.contains("threaded")),
-            "that floor was not taken"
-        );
-        results.series.push(with_p50("floor hops/100", &[60, 100, 50]));
-        let goals = judge(&results);
-        let goal = goals.iter().find(|goal| goal.what.contains("threaded")).unwrap();
-        assert_eq!((goal.reached, goal.measured.as_str()), ("yes", "1.20x (1.00 to 1.50)"));
+        let goal = goal(&goals, "the disk baseline");
+        assert_eq!((goal.reached, goal.measured.as_str()), ("no", "75.0 % (60.0 to 95.0)"));
+        assert_eq!(goal.floor, "100 MB/s");
     }
 
     #[test]

@@ -102,7 +102,7 @@ pub fn items(durations: Durations, data: &Path, preload: Option<&Path>) -> Vec<I
 }
 
 /// The floor of one small log outstanding, with the threads that it passes.
-pub const HOPS: &str = "floor hops/100";
+const HOPS: &str = "floor hops/100";
 
 /// The cell whose Raft log grows at full speed, and its baseline.
 pub const GROWING: &str = "growing";
