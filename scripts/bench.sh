@@ -16,19 +16,19 @@
 #
 # Options of --wan:
 #   --library FILE        measures this libmako_raft.so instead of building one
+#   --production          selects the cells of the production setup and their baselines: the first line below
 #   --runs N              the number of runs of each cell (5)
 #   --seconds N           the duration of a run (12)
 #   --rate MB_PER_S       replaces the offered rate of the cells that have one
-#   --timeline            prints throughput, latency, CPU use and connections for every quarter second
+#   --timeline            prints the timeline of each run, and adds the leader's links to it
 #   --outstanding-mb N    the limit on submitted and uncommitted logs (96 in most cells)
 #   --snapshot-mb N       the size of a snapshot (1000 in production, 800 in snapshot)
-#   --keep DIRECTORY      keeps the replicas' log files there
+#   --keep DIRECTORY      keeps the timeline and the replicas' log files of each run there
 #   --data DIRECTORY      a directory on the disk to measure (target)
 #   --out DIRECTORY       saves the results and the tables there (docs, or target/wan with --library)
 # Cells of --wan (all by default):
-#   cold-start scanning-start failover saturated-cold tls production
-#   durable-off durable-lz4 durable-random-off durable-random-lz4 durable-small-off durable-small-lz4
-#   saturated-50 saturated-100 loss latency-full latency-growing
+#   bare durable checkpoints bare-cpu production-cpu cold-start production production-half
+#   durable-small failover saturated-cold tls saturated-50 saturated-100 loss latency-full latency-growing
 #   latency-growing-half latency-light tls-latency near-far near-far-saturated elections-300 elections-loss tpcc-off
 #   tpcc-lz4 tpcc-zstd shared-path rate-limit reads snapshot
 # If WAN_DRIVER is the path of a mako-raft-bench, --wan uses it instead of building one.
@@ -118,8 +118,12 @@ build_wan() { # DIRECTORY LIBRARY
     echo "error: ${compile[0]} is not installed (Debian: g++)" >&2
     exit 77
   fi
+  if ! "${compile[@]}" -E -x c++ - <<<'#include <openssl/evp.h>' &>/dev/null; then
+    echo "error: the headers of OpenSSL are not installed (Debian: libssl-dev)" >&2
+    exit 77
+  fi
   mkdir -p "$1"
-  for source in ctest/wan/{link_emulator,wan_replica,wan_reader}.cc include/mako_raft/raft_main_helper.cc; do
+  for source in ctest/wan/{link_emulator,delay_emulator,bare_replica,wan_replica,wan_reader}.cc include/mako_raft/raft_main_helper.cc; do
     object=$1/$(basename "$source" .cc).o
     if [ ! -e "$object" ] || [ -n "$(find ctest/wan include \( -name '*.cc' -o -name '*.h' \) -newer "$object")" ]; then
       "${compile[@]}" -c -o "$object" "$source"
@@ -128,6 +132,8 @@ build_wan() { # DIRECTORY LIBRARY
   # A copy, so that the library may be rebuilt during a run.
   install "$2" "$1/libmako_raft.so.0"
   "${compile[@]}" -o "$1/link_emulator" "$1/link_emulator.o"
+  "${compile[@]}" -o "$1/delay_emulator" "$1/delay_emulator.o"
+  "${compile[@]}" -o "$1/bare_replica" "$1/bare_replica.o" -lcrypto
   grep -q mako_raft_register_database "$2" || stubs=(ctest/wan/first_release.cc)
   # Without the unused functions of the helper, the replica also links against earlier versions of the library.
   # RPATH, unlike RUNPATH, takes precedence over LD_LIBRARY_PATH.

@@ -75,6 +75,7 @@ lint_python() {
 
 lint_other_languages() {
   need_libevent clang-format clang-tidy shellcheck
+  [ -e /usr/include/openssl/evp.h ] || need_tools libssl-dev
   lint_python || failed=1
   local file scripts
   while read -r file; do

@@ -1,12 +1,16 @@
 # An emulated wide-area network, and the programs that `mako-raft-bench wan` runs on it.
 #
-#   link_emulator.cc  delays, rate-limits and drops packets between network namespaces
-#   wan_replica.cc    a replica that submits logs (load.h) and checks them (log_series.h, tpcc_logs.h)
-#   wan_reader.cc     a follower that also offers read barriers
-#   first_release.cc  lets wan_replica link against the first release
+#   link_emulator.cc   delays, rate-limits and drops packets between network namespaces
+#   delay_emulator.cc  only delays them, with much less CPU time
+#   wan_replica.cc     a replica that submits logs (load.h) and checks them (log_series.h, tpcc_logs.h)
+#   wan_reader.cc      a follower that also offers read barriers
+#   bare_replica.cc    the baseline without the library; it needs OpenSSL, so only scripts/bench.sh builds it
+#   first_release.cc   lets wan_replica link against the first release
 
-add_executable(link_emulator link_emulator.cc)
-mako_raft_strict(link_emulator)
+foreach(emulator link_emulator delay_emulator)
+  add_executable(${emulator} ${emulator}.cc)
+  mako_raft_strict(${emulator})
+endforeach()
 
 add_executable(wan_replica wan_replica.cc)
 target_link_libraries(wan_replica PRIVATE MakoRaft::helper Threads::Threads)

@@ -1,18 +1,8 @@
 // Emulates a wide-area network packet by packet, also on kernels without netem. A TCP proxy cannot
 // replace it, because a proxy acknowledges early and so hides the limits of TCP's window.
 //
-//   link_emulator HOSTS
-//
-// Creates HOSTS network namespaces, each with a TUN device called "wan", and prints their paths on
-// one line. An IPv4 packet for x.x.x.N is delivered to host N, counted from 1. The namespaces have
-// no names, so they disappear with the last process that uses them.
-//
-// Each line of standard input configures one direction of one link, and is answered with "ok":
-//
-//   FROM TO ROUND_TRIP_MS MBIT_PER_S LOSS_PERCENT
-//
-// The direction delays packets by half the round trip. A rate of 0 is unlimited; any other rate has
-// a drop-tail queue of one round trip. The emulator exits at the end of its input.
+// emulator.h describes the interface. Each host has a TUN device called "wan". A link with a rate
+// limit has a drop-tail queue of one round trip.
 //
 // To save CPU time, the devices use segmentation and checksum offload. A "packet" is therefore up
 // to 64 KB, and loss drops all of it.
@@ -20,23 +10,20 @@
 #include <linux/if.h>
 #include <linux/if_tun.h>
 #include <poll.h>
-#include <sched.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <chrono>
 #include <cstdint>
-#include <cstdlib>
 #include <cstring>
 #include <deque>
 #include <iostream>
 #include <memory>
 #include <random>
-#include <sstream>
-#include <string>
 #include <vector>
+
+#include "emulator.h"
 
 namespace {
 
@@ -45,7 +32,6 @@ using std::chrono::nanoseconds;
 
 constexpr size_t kOffloadHeaderBytes = 10;  // struct virtio_net_hdr
 constexpr size_t kIpHeaderBytes = 20;
-constexpr size_t kMaxHosts = 6;
 // Bounds the time for which one busy host can delay the packets that are due.
 constexpr int kReadsPerTurn = 16;
 constexpr std::chrono::milliseconds kShortestQueue{5};
@@ -58,16 +44,6 @@ constexpr size_t kSmallPacketBytes = 2048;
 
 using Buffer = std::unique_ptr<uint8_t[]>;
 
-[[noreturn]] void fail(const std::string& message) {
-  std::cerr << "link_emulator: " << message << '\n';
-  std::exit(1);
-}
-
-int checked(int result, const std::string& action) {
-  if (result < 0) fail("cannot " + action + ": " + std::strerror(errno));
-  return result;
-}
-
 struct Packet {
   Buffer buffer;
   size_t length;
@@ -77,8 +53,8 @@ struct Packet {
 // One direction between two hosts. It never reorders packets.
 class Link {
  public:
-  void configure(double round_trip_ms, double mbit_per_s, double loss_percent) {
-    delay_ = nanoseconds(static_cast<int64_t>(round_trip_ms * 1e6 / 2));
+  void configure(nanoseconds delay, double mbit_per_s, double loss_percent) {
+    delay_ = delay;
     ns_per_byte_ = mbit_per_s > 0 ? 8000 / mbit_per_s : 0;
     loss_ = std::bernoulli_distribution(loss_percent / 100);
   }
@@ -116,10 +92,8 @@ class Network {
  public:
   explicit Network(size_t hosts) : hosts_(hosts), links_(hosts * hosts) {
     for (size_t host = 0; host < hosts; ++host) {
-      checked(unshare(CLONE_NEWNET), "create a network namespace");
-      const int name_space = checked(open("/proc/self/ns/net", O_RDONLY), "open the namespace");
+      enter_new_namespace();
       inputs_.push_back({create_device(), POLLIN, 0});
-      std::cout << "/proc/" << getpid() << "/fd/" << name_space << ' ';
     }
     std::cout << '\n' << std::flush;
     inputs_.push_back({STDIN_FILENO, POLLIN, 0});
@@ -133,7 +107,7 @@ class Network {
       for (size_t host = 0; host < hosts_; ++host) {
         if (inputs_[host].revents != 0) receive(host);
       }
-      if (inputs_.back().revents != 0 && !read_command()) return;
+      if (inputs_.back().revents != 0 && !read_command(hosts_, &links_)) return;
     }
   }
 
@@ -193,26 +167,6 @@ class Network {
     return buffer;
   }
 
-  // Returns false at the end of the input. Reads single bytes, so that poll sees the next line.
-  bool read_command() {
-    std::string line;
-    for (char next = 0; next != '\n'; line += next) {
-      if (read(STDIN_FILENO, &next, 1) != 1) return false;
-    }
-    std::istringstream words(line);
-    size_t from = 0, to = 0;
-    double round_trip_ms = 0, mbit_per_s = 0, loss_percent = 0;
-    if (!(words >> from >> to >> round_trip_ms >> mbit_per_s >> loss_percent) || from < 1 ||
-        from > hosts_ || to < 1 || to > hosts_ || round_trip_ms < 0 || mbit_per_s < 0 ||
-        loss_percent < 0 || loss_percent > 100) {
-      line.pop_back();
-      fail("expected FROM TO ROUND_TRIP_MS MBIT_PER_S LOSS_PERCENT, not \"" + line + '"');
-    }
-    links_[(from - 1) * hosts_ + to - 1].configure(round_trip_ms, mbit_per_s, loss_percent);
-    std::cout << "ok\n" << std::flush;
-    return true;
-  }
-
   const size_t hosts_;
   std::vector<pollfd> inputs_;  // The device of each host, then standard input.
   std::vector<Link> links_;     // Indexed by from * hosts_ + to.
@@ -222,10 +176,4 @@ class Network {
 
 }  // namespace
 
-int main(int argc, char** argv) {
-  const size_t hosts = argc == 2 ? std::strtoul(argv[1], nullptr, 10) : 0;
-  if (hosts < 2 || hosts > kMaxHosts) {
-    fail("usage: link_emulator HOSTS, with 2 to " + std::to_string(kMaxHosts) + " hosts");
-  }
-  Network(hosts).run();
-}
+int main(int argc, char** argv) { Network(parse_hosts(argc, argv)).run(); }

@@ -2,12 +2,13 @@
 #ifndef WAN_LOAD_H
 #define WAN_LOAD_H
 
-#include <mako_raft/raft_impl.h>
+#include <sys/prctl.h>
 
 #include <algorithm>
 #include <chrono>
 #include <condition_variable>
 #include <deque>
+#include <functional>
 #include <mutex>
 #include <ostream>
 #include <thread>
@@ -19,10 +20,23 @@ using Clock = std::chrono::steady_clock;
 
 inline int64_t to_us(Clock::duration time) { return time / std::chrono::microseconds(1); }
 
+// Starts a detached thread. The benchmark reports CPU time by the names of threads.
+template <class Body>
+void spawn(const char* name, const Body& body) {
+  std::thread([name, body] {
+    prctl(PR_SET_NAME, name);
+    body();
+  }).detach();
+}
+
 // Its threads run until the process exits, so it must not be destroyed.
 class Load {
  public:
-  Load(Shape shape, uint32_t partitions) : shape_(shape), partitions_(partitions) {}
+  // Returns whether the log was accepted.
+  using Submit = std::function<bool(const char* log, size_t length, uint32_t partition)>;
+
+  Load(Shape shape, uint32_t partitions, Submit submit_log)
+      : shape_(shape), submit_(std::move(submit_log)), partitions_(partitions) {}
 
   // Continues a partition after the logs of earlier leaders. Call it before the first start.
   void skip(uint32_t id, uint64_t logs) {
@@ -42,7 +56,7 @@ class Load {
     const Clock::time_point now = Clock::now();
     for (uint32_t id = 0; id < partitions_.size(); ++id) {
       partitions_[id].next_due = now + id * interval_;
-      if (!has_threads_) std::thread([this, id] { submit_forever(id); }).detach();
+      if (!has_threads_) spawn("submit", [this, id] { submit_forever(id); });
     }
     has_threads_ = true;
     may_submit_.notify_all();
@@ -101,8 +115,7 @@ class Load {
   bool submit(const std::string& log, uint32_t id) const {
     const size_t length = piece_bytes(shape_);
     for (size_t at = 0; at < kLogBytes; at += length) {
-      if (!raft_impl::add_log_to_nc(&log[at], static_cast<int>(length), id, 1, nullptr))
-        return false;
+      if (!submit_(&log[at], length, id)) return false;
     }
     return true;
   }
@@ -139,6 +152,7 @@ class Load {
   }
 
   const Shape shape_;
+  const Submit submit_;
   mutable std::mutex mutex_;
   std::condition_variable may_submit_;
   std::vector<Partition> partitions_;

@@ -54,6 +54,15 @@ class LogSeries {
     return get(bytes, kLastStamp) == number;
   }
 
+  // Compares only the stamps, and one word of the partition's body.
+  bool resembles(uint64_t number, const char* bytes) const {
+    for (size_t at = 0; at < kLogBytes; at += kStampDistance) {
+      if (get(bytes, at) != number) return false;
+    }
+    const std::string& body = bodies_[number % bodies_.size()];
+    return get(bytes, kLastStamp) == number && get(bytes, kWord) == get(body.data(), kWord);
+  }
+
  private:
   static constexpr size_t kWord = sizeof(uint64_t);
   static constexpr size_t kStampDistance = 16384;
@@ -94,12 +103,19 @@ class LogSeries {
 // Compares the logs of one partition with its series.
 class Checker {
  public:
-  Checker(Shape shape, uint32_t partition)
-      : series_(shape, partition), piece_bytes_(piece_bytes(shape)) {}
+  // Of large logs, one in `stride` is compared in full, and the others by their stamps.
+  Checker(Shape shape, uint32_t partition, uint64_t stride = 1)
+      : series_(shape, partition),
+        piece_bytes_(piece_bytes(shape)),
+        stride_(stride),
+        phase_(partition % stride) {}
 
   bool is_next(const char* log, size_t length) {
     if (length != piece_bytes_) return false;
-    if (length == kLogBytes) return series_.matches(position_, log);
+    if (length == kLogBytes) {
+      return position_ % stride_ == phase_ ? series_.matches(position_, log)
+                                           : series_.resembles(position_, log);
+    }
     const size_t offset = position_ * length % kLogBytes;
     if (offset == 0 || body_ == nullptr) body_ = series_.log(whole_logs()).data();
     return std::memcmp(log, body_ + offset, length) == 0;
@@ -118,6 +134,7 @@ class Checker {
  private:
   LogSeries series_;
   const size_t piece_bytes_;
+  const uint64_t stride_, phase_;
   const char* body_ = nullptr;
   std::atomic<uint64_t> position_{0};
 };

@@ -8,9 +8,13 @@
 //   load MB_PER_S OUTSTANDING_MB      see Load::start
 //   standby MB_PER_S OUTSTANDING_MB   starts that load when this replica is elected
 //   stop                              stops submitting
-//   commits                           also prints the commits since the last such command
+//   commits                           adds the commits and syncs since the last such command
 //   state                             does nothing
+//
+// If WAN_PRODUCTION_HOST is set, it declares live scans and read-only logs, as mako_raft/database.h
+// does. It then compares only some logs in full, so that its CPU time is the library's.
 #include <mako_raft.h>
+#include <mako_raft/raft_impl.h>
 #include <mako_raft/raft_main_helper.h>
 
 #include <atomic>
@@ -19,12 +23,21 @@
 #include <map>
 #include <sstream>
 
+#include "failure.h"
 #include "load.h"
+#include "sync_timer.h"
 
-// Earlier releases lack it.
+// Earlier releases lack these.
+#pragma weak mako_raft_set_read_only_logs
 #pragma weak mako_raft_set_save_mode
 
 namespace {
+
+constexpr uint64_t kProductionCheckStride = 16;
+
+bool submit_log(const char* log, size_t length, uint32_t partition) {
+  return raft_impl::add_log_to_nc(log, static_cast<int>(length), partition, 1, nullptr);
+}
 
 bool read_exactly(mako_raft_state_reader* reader, void* buffer, size_t length) {
   for (size_t done = 0, got = 0; done < length; done += got) {
@@ -35,20 +48,22 @@ bool read_exactly(mako_raft_state_reader* reader, void* buffer, size_t length) {
   return true;
 }
 
-void declare_live_scans() {
-  if (mako_raft_set_save_mode == nullptr ||
-      mako_raft_set_save_mode(MAKO_RAFT_SAVE_LIVE_SCAN) != MAKO_RAFT_OK) {
-    std::cerr << "wan_replica: this library does not support live scans\n";
-    std::_Exit(1);
+void declare_production_host() {
+  if (mako_raft_set_save_mode == nullptr || mako_raft_set_read_only_logs == nullptr ||
+      mako_raft_set_save_mode(MAKO_RAFT_SAVE_LIVE_SCAN) != MAKO_RAFT_OK ||
+      mako_raft_set_read_only_logs(true) != MAKO_RAFT_OK) {
+    fail("this library does not support live scans and read-only logs");
   }
 }
 
 class Replica {
  public:
   Replica(Shape shape, uint64_t snapshot_mb)
-      : snapshot_blocks_(snapshot_mb * 1000000 / kLogBytes), load_(shape, mako_raft_partitions()) {
+      : snapshot_blocks_(snapshot_mb * 1000000 / kLogBytes),
+        load_(shape, mako_raft_partitions(), submit_log) {
+    const bool is_production = std::getenv("WAN_PRODUCTION_HOST") != nullptr;
     for (uint32_t partition = 0; partition < mako_raft_partitions(); ++partition) {
-      checkers_.emplace_back(shape, partition);
+      checkers_.emplace_back(shape, partition, is_production ? kProductionCheckStride : 1);
       register_for_follower(
           [this, partition](const char* log, int length) { check(partition, log, length); },
           partition);
@@ -60,7 +75,7 @@ class Replica {
           partition);
     }
     register_leader_election_callback([this](int code) { set_leading(code == 1); });
-    if (std::getenv("WAN_LIVE_SCAN") != nullptr) declare_live_scans();
+    if (is_production) declare_production_host();
     if (snapshot_mb > 0) mako_raft_register_database(0, save, restore, true, this, nullptr);
   }
 
@@ -90,7 +105,10 @@ class Replica {
               << " delivered=" << delivered << " wrong=" << wrong_
               << " snapshot_bytes=" << snapshot_bytes_;
     load_.print(std::cout);
-    if (with_commits) load_.print_new_commits(std::cout);
+    if (with_commits) {
+      print_syncs(std::cout);
+      load_.print_new_commits(std::cout);
+    }
     std::cout << '\n' << std::flush;
   }
 
@@ -125,7 +143,7 @@ class Replica {
       mako_raft_state_write(writer, &position, sizeof position);
     }
     // Like a host with a large database, this one writes while delivery continues.
-    std::thread(write_blocks, writer, self.snapshot_blocks_).detach();
+    spawn("scan", [writer, count = self.snapshot_blocks_] { write_blocks(writer, count); });
   }
 
   static void write_blocks(mako_raft_state_writer* writer, uint64_t count) {

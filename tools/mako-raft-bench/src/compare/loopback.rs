@@ -45,7 +45,8 @@ fn cells(
         seconds,
         ..Cell::default()
     };
-    let durable = Cell { durable: Some(data.to_path_buf()), ..cell(100, 1, 1) };
+    let durable =
+        |outstanding| Cell { durable: Some(data.to_path_buf()), ..cell(100, outstanding, 1) };
     vec![
         ("100 B, 1 outstanding", cell(100, 1, 1), &[P50, P99, CPU]),
         ("100 B, 1024 outstanding", cell(100, 1024, 1), &[RATE, P99, CPU]),
@@ -53,7 +54,8 @@ fn cells(
         ("64 KiB, 256 outstanding", cell(64 << 10, 256, 1), &[RATE, P99, CPU]),
         ("286 KB, 56 outstanding", cell(286_208, 56, 1), &[RATE, P99, CPU]),
         ("100 B, 64 partitions x 16", cell(100, 16, 64), &[RATE, P99, CPU]),
-        ("100 B, 1 outstanding, durable", durable, &[P50, P99, CPU]),
+        ("100 B, 1 outstanding, durable", durable(1), &[P50, P99, CPU]),
+        ("100 B, 64 outstanding, durable", durable(64), &[RATE, P99, CPU]),
     ]
 }
 

@@ -1,4 +1,4 @@
-//! What the links and the disk carry without the library.
+//! What the links carry without the library.
 
 use std::fs::{self, File};
 use std::ops::Range;
@@ -7,8 +7,6 @@ use std::process::Stdio;
 
 use serde::Deserialize;
 
-use crate::floor;
-
 use super::network::{address, Links, Network, HOSTS};
 use super::process::{wait_for, Process};
 
@@ -16,14 +14,6 @@ const PORT: u16 = 5201;
 const CONNECTIONS: u32 = 12;
 const LONGEST_SECONDS: u32 = 30;
 const INTERVAL_SECONDS: f64 = 0.5;
-const DISK_SECONDS: f64 = 2.0;
-/// As in the loopback suite.
-const DISK_WRITE_BYTES: usize = 1 << 20;
-
-/// The MB/s of one of three writers that sync every write to the same disk.
-pub fn disk_rate(directory: &Path) -> Result<f64, String> {
-    Ok(floor::fsync(directory, DISK_WRITE_BYTES, HOSTS, DISK_SECONDS)?.mb_per_s)
-}
 
 /// The MB/s that the slower follower receives from iperf3 in the second half of a run.
 pub fn link_rate(

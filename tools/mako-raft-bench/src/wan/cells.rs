@@ -4,17 +4,23 @@ use super::metric::Metric::{self, *};
 use super::metric::{Goal, Statistic};
 use super::network::Links;
 use super::process::Tool;
-use super::shard::Setup;
+use super::shard::{Program, Setup};
 
 /// What Mako submits under TPC-C, in MB/s.
 const MAKO_RATE: f64 = 240.0;
+const ROUND_TRIP_MS: f64 = 50.0;
 
 /// The steps of a run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Scenario {
     ColdStart,
     Failover,
+    /// From the end of the start until every replica has a snapshot and has compacted.
     Production,
+    /// A fixed time after the start.
+    Steady,
+    /// A fixed time after the first compaction.
+    Compacting,
     /// Measures the second half of the run.
     Throughput,
     /// The same, after the Raft log in memory has reached its limit.
@@ -22,8 +28,6 @@ pub enum Scenario {
     Latency,
     FullLogLatency,
     GrowingLogLatency,
-    /// The highest rate whose p50 is within 1.2 round trips, after the first compaction.
-    HighestRate,
     /// Saturated, beside one other TCP connection.
     SharedPath,
     Elections,
@@ -46,9 +50,16 @@ pub enum Load {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Reference {
     Iperf,
-    Disk,
     /// The throughput of the cell with this name.
     Cell(&'static str),
+}
+
+/// `metric` is a cell's `figure` divided by that of another cell in the same round.
+#[derive(Clone, Copy, Debug)]
+pub struct Ratio {
+    pub metric: Metric,
+    pub figure: Metric,
+    pub against: &'static str,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -60,12 +71,22 @@ pub struct Cell {
     pub load: Load,
     pub outstanding_mb: u32,
     reference: Option<Reference>,
+    pub ratio: Option<Ratio>,
     pub goals: &'static [Goal],
     /// The figures that the report shows besides those with a goal.
     pub shown: &'static [Metric],
 }
 
 impl Cell {
+    pub fn named(name: &str) -> &'static Self {
+        CELLS.iter().find(|cell| cell.name == name).expect("the cell exists")
+    }
+
+    /// Whether it measures the production setup, or a baseline for it.
+    pub fn is_production(&self) -> bool {
+        matches!(self.setup.program, Program::Production | Program::Bare)
+    }
+
     /// A baseline that only determines the rate is not needed if the command line gives one.
     pub fn reference(&self, is_rate_given: bool) -> Option<Reference> {
         self.reference.filter(|_| !is_rate_given || self.load == Load::Saturated)
@@ -74,7 +95,11 @@ impl Cell {
     pub fn tools(&self, is_rate_given: bool) -> impl Iterator<Item = Tool> {
         let uses_iperf = self.reference(is_rate_given) == Some(Reference::Iperf)
             || self.scenario == Scenario::SharedPath;
-        let tools = [uses_iperf.then_some("iperf3"), self.setup.tls.then_some("openssl")];
+        let tools = [
+            uses_iperf.then_some("iperf3"),
+            self.setup.tls.then_some("openssl"),
+            self.links.only_delay().then_some("iptables"),
+        ];
         tools.into_iter().flatten().map(|name| (name, name))
     }
 }
@@ -99,12 +124,11 @@ const fn links(round_trip_ms: f64, loss_percent: f64) -> Links {
 
 const NEAR_FAR: Links = Links { far_round_trip_ms: 150.0, ..links(10.0, 0.0) };
 const PLAIN: Setup = Setup {
+    program: Program::Checking,
     logs: "random",
     snapshot_mb: 0,
     tls: false,
     durable: false,
-    compacts_early: false,
-    reader: false,
     environment: &[],
 };
 const KEEPS_UP: Goal = median(OfOffered, 95.0);
@@ -113,15 +137,15 @@ const NO_ELECTION: &[Goal] = &[worst(Elections, 0.0)];
 const SATURATED_COLD: Cell = Cell {
     name: "saturated-cold",
     scenario: Scenario::Throughput,
-    links: Links { favours_emulator: false, ..links(50.0, 0.0) },
+    links: Links { favours_emulator: false, ..links(ROUND_TRIP_MS, 0.0) },
     setup: Setup { snapshot_mb: 1, ..PLAIN },
     goals: &[median(OfBaseline, 90.0), worst(OfBaseline, 75.0)],
     ..SATURATED
 };
 
-const COLD_START: Cell = Cell {
-    name: "cold-start",
-    scenario: Scenario::ColdStart,
+const FAILOVER: Cell = Cell {
+    name: "failover",
+    scenario: Scenario::Failover,
     load: Load::MbPerS(MAKO_RATE),
     reference: None,
     goals: &[median(Settling, 3.0)],
@@ -132,11 +156,12 @@ const COLD_START: Cell = Cell {
 const SATURATED: Cell = Cell {
     name: "saturated-50",
     scenario: Scenario::FullLogThroughput,
-    links: links(50.0, 0.0),
+    links: links(ROUND_TRIP_MS, 0.0),
     setup: PLAIN,
     load: Load::Saturated,
     outstanding_mb: 96,
     reference: Some(Reference::Iperf),
+    ratio: None,
     goals: &[median(OfBaseline, 80.0)],
     shown: &[Throughput, Baseline],
 };
@@ -170,7 +195,7 @@ const ELECTIONS: Cell = Cell {
 const TPCC: Cell = Cell {
     name: "tpcc-off",
     scenario: Scenario::Throughput,
-    links: Links { mbit_per_s: 200.0, ..links(50.0, 0.0) },
+    links: Links { mbit_per_s: 200.0, ..links(ROUND_TRIP_MS, 0.0) },
     setup: Setup { logs: "tpcc", environment: &[("MAKO_RAFT_COMPRESSION", "off")], ..PLAIN },
     outstanding_mb: 32,
     reference: None,
@@ -179,43 +204,96 @@ const TPCC: Cell = Cell {
     ..SATURATED
 };
 
-const LZ4: &[(&str, &str)] = &[("MAKO_RAFT_COMPRESSION", "lz4")];
-
-const DURABLE: Cell = Cell {
-    name: "durable-off",
-    scenario: Scenario::HighestRate,
-    setup: Setup { snapshot_mb: 100, tls: true, durable: true, compacts_early: true, ..TPCC.setup },
+const BARE: Cell = Cell {
+    name: "bare",
+    scenario: Scenario::Steady,
+    setup: Setup { program: Program::Bare, durable: true, ..PLAIN },
     reference: None,
     goals: &[],
-    shown: &[Throughput, Written, LeaderCpu, FollowerCpu, Idle],
-    ..SATURATED_COLD
+    shown: &[Throughput, LongestGap],
+    ..SATURATED
 };
 
-/// A saturated durable shard with these logs, without compression.
-const fn uncompressed(name: &'static str, logs: &'static str) -> Cell {
-    let (scenario, setup) =
-        (Scenario::Throughput, Setup { logs, compacts_early: false, ..DURABLE.setup });
-    Cell { name, scenario, setup, shown: &[Throughput, LeaderCpu, FollowerCpu], ..DURABLE }
-}
+const BARE_CPU: Cell = Cell {
+    name: "bare-cpu",
+    load: Load::MbPerS(100.0),
+    goals: &[KEEPS_UP],
+    shown: &[Cpu, P50, P99],
+    ..BARE
+};
 
-/// The same with lz4, compared with `baseline`.
-const fn with_lz4(name: &'static str, baseline: Cell, goals: &'static [Goal]) -> Cell {
-    let setup = Setup { environment: LZ4, ..baseline.setup };
-    Cell { name, setup, reference: Some(Reference::Cell(baseline.name)), goals, ..baseline }
-}
+/// A host without snapshot callbacks gets no checkpoints.
+const DURABLE: Cell = Cell {
+    name: "durable",
+    setup: Setup { program: Program::Production, tls: true, durable: true, ..PLAIN },
+    ..BARE
+};
 
-const RANDOM: Cell = uncompressed("durable-random-off", "random");
-const SMALL: Cell = uncompressed("durable-small-off", "small");
-const COSTS_LITTLE: &[Goal] = &[median(OfBaseline, 95.0)];
+const PRODUCTION: Cell = Cell {
+    name: "production",
+    scenario: Scenario::Production,
+    setup: Setup { snapshot_mb: 1000, ..DURABLE.setup },
+    load: Load::Share { fraction: 1.0 / 3.0, limit: f64::INFINITY },
+    reference: Some(Reference::Cell(BARE.name)),
+    goals: &[median(P99, 1.6 * ROUND_TRIP_MS), median(LongestGap, 2.0 * ROUND_TRIP_MS), KEEPS_UP],
+    shown: &[Offered, P50, P99FromSave, StartP99],
+    ..DURABLE
+};
 
+/// A baseline precedes the cells that use it, so that a round measures it only once.
 pub const CELLS: &[Cell] = &[
-    COLD_START,
+    BARE,
+    DURABLE,
     Cell {
-        name: "scanning-start",
-        setup: Setup { environment: &[("WAN_LIVE_SCAN", "1")], ..COLD_START.setup },
-        ..COLD_START
+        name: "checkpoints",
+        scenario: Scenario::Compacting,
+        setup: Setup {
+            snapshot_mb: 1,
+            environment: &[("MAKO_RAFT_LOG_DISK_BYTES", "600MiB")],
+            ..DURABLE.setup
+        },
+        reference: Some(Reference::Cell(BARE.name)),
+        ratio: Some(Ratio { metric: GapRatio, figure: LongestGap, against: DURABLE.name }),
+        goals: &[median(GapRatio, 1.5), median(OfBaseline, 70.0)],
+        ..DURABLE
     },
-    Cell { name: "failover", scenario: Scenario::Failover, ..COLD_START },
+    BARE_CPU,
+    Cell {
+        name: "production-cpu",
+        setup: PRODUCTION.setup,
+        ratio: Some(Ratio { metric: CpuRatio, figure: Cpu, against: BARE_CPU.name }),
+        goals: &[median(CpuRatio, 1.4), KEEPS_UP],
+        ..BARE_CPU
+    },
+    Cell {
+        name: "cold-start",
+        scenario: Scenario::ColdStart,
+        setup: Setup { snapshot_mb: 1, durable: false, ..DURABLE.setup },
+        load: Load::MbPerS(120.0),
+        goals: &[median(Settling, 2.0)],
+        shown: FAILOVER.shown,
+        ..DURABLE
+    },
+    PRODUCTION,
+    Cell {
+        name: "production-half",
+        load: Load::Share { fraction: 0.5, limit: f64::INFINITY },
+        goals: &[median(P99, 2.0 * ROUND_TRIP_MS), KEEPS_UP],
+        shown: &[LongestGap, Offered, P50, P99FromSave, StartP99],
+        ..PRODUCTION
+    },
+    Cell {
+        name: "durable-small",
+        setup: Setup {
+            program: Program::Checking,
+            logs: "small",
+            snapshot_mb: 100,
+            ..DURABLE.setup
+        },
+        shown: &[Throughput, Cpu],
+        ..DURABLE
+    },
+    FAILOVER,
     SATURATED_COLD,
     Cell {
         name: "tls",
@@ -224,25 +302,6 @@ pub const CELLS: &[Cell] = &[
         goals: &[median(OfBaseline, 85.0), median(BusiestThread, 75.0)],
         ..SATURATED_COLD
     },
-    Cell {
-        name: "production",
-        scenario: Scenario::Production,
-        setup: Setup { snapshot_mb: 1000, tls: true, durable: true, ..PLAIN },
-        load: Load::Share { fraction: 0.6, limit: f64::INFINITY },
-        reference: Some(Reference::Disk),
-        goals: &[median(P50, 60.0), worst(LongestGap, 250.0), KEEPS_UP],
-        shown: &[Offered, P99],
-        ..SATURATED_COLD
-    },
-    DURABLE,
-    Cell {
-        shown: &[Throughput, LeaderCpu, FollowerCpu, Idle],
-        ..with_lz4("durable-lz4", DURABLE, &[median(OfBaseline, 180.0), median(Written, 0.5)])
-    },
-    RANDOM,
-    with_lz4("durable-random-lz4", RANDOM, COSTS_LITTLE),
-    SMALL,
-    with_lz4("durable-small-lz4", SMALL, COSTS_LITTLE),
     SATURATED,
     Cell { name: "saturated-100", links: links(100.0, 0.0), outstanding_mb: 192, ..SATURATED },
     Cell {
@@ -290,7 +349,7 @@ pub const CELLS: &[Cell] = &[
     TPCC,
     Cell {
         name: "tpcc-lz4",
-        setup: Setup { environment: LZ4, ..TPCC.setup },
+        setup: Setup { environment: &[("MAKO_RAFT_COMPRESSION", "lz4")], ..TPCC.setup },
         goals: &[median(OfLinkRate, 1.9)],
         ..TPCC
     },
@@ -316,7 +375,7 @@ pub const CELLS: &[Cell] = &[
     Cell {
         name: "reads",
         scenario: Scenario::Reads,
-        setup: Setup { reader: true, ..PLAIN },
+        setup: Setup { program: Program::WithReader, ..PLAIN },
         reference: None,
         goals: NO_ELECTION,
         shown: &[MedianBarrier, SlowestBarrier, Throughput],
@@ -337,3 +396,20 @@ pub const CELLS: &[Cell] = &[
         ..SATURATED
     },
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_baseline_precedes_its_cell_and_has_the_same_links() {
+        for (position, cell) in CELLS.iter().enumerate() {
+            let ratio = cell.ratio.map(|ratio| Reference::Cell(ratio.against));
+            for reference in [cell.reference, ratio] {
+                let Some(Reference::Cell(name)) = reference else { continue };
+                let baseline = CELLS[..position].iter().find(|it| it.name == name);
+                assert_eq!(baseline.map(|it| it.links), Some(cell.links), "{}", cell.name);
+            }
+        }
+    }
+}

@@ -28,9 +28,12 @@ impl Commits {
         self.0.insert(self.0.len() - later, commit);
     }
 
+    fn index(&self, time: f64) -> usize {
+        self.0.partition_point(|commit| commit.at < time)
+    }
+
     fn within(&self, period: &Range<f64>) -> &[Commit] {
-        let index = |time: f64| self.0.partition_point(|commit| commit.at < time);
-        &self.0[index(period.start)..index(period.end)]
+        &self.0[self.index(period.start)..self.index(period.end)]
     }
 
     pub fn mb_per_s(&self, period: &Range<f64>) -> f64 {
@@ -48,9 +51,10 @@ impl Commits {
         Some(self.within(period).first()?.at - period.start)
     }
 
-    /// The longest time without a commit between the first commit and the end of the period.
+    /// The longest time without a commit, from the last commit before the period to its end. The
+    /// wait for the very first commit is no gap.
     pub fn longest_gap_ms(&self, period: &Range<f64>) -> Option<f64> {
-        let commits = self.within(period);
+        let commits = &self.0[self.index(period.start).saturating_sub(1)..self.index(period.end)];
         let last = period.end - commits.last()?.at;
         Some(commits.windows(2).map(|pair| pair[1].at - pair[0].at).fold(last, f64::max) * 1e3)
     }
@@ -111,6 +115,7 @@ mod tests {
         assert_eq!(commits.longest_gap_ms(&period), Some(500.0));
         assert_eq!(commits.longest_gap_ms(&(100.0..103.0)), Some(1750.0));
         assert_eq!(commits.longest_gap_ms(&(100.0..100.75)), None);
+        assert_eq!(commits.longest_gap_ms(&(101.0..101.5)), Some(500.0), "it began earlier");
     }
 
     #[test]

@@ -2,30 +2,39 @@
 
 use std::path::{Path, PathBuf};
 
-use super::cells::{Cell, Scenario, CELLS};
+use super::cells::{Cell, Load, Scenario, CELLS};
 use super::metric::{Metric, Run};
 use super::options::{WanOptions, SECONDS};
 use super::runner::Runner;
+use super::shard::Program;
 use super::work_directory::WorkDirectory;
 use super::{network, process};
 use crate::arguments::Wrong;
 use crate::pairs::{Case, Figure};
 
-/// One cell of each kind. The durable one has TLS too.
-const SHORT_SET: [&str; 8] = [
-    "failover",
-    "saturated-cold",
-    "durable-random-off",
-    "loss",
-    "latency-light",
-    "tpcc-lz4",
-    "reads",
-    "snapshot",
+/// One cell of each kind, with the seconds that its figure needs. The durable ones have TLS too.
+const SHORT_SET: [(&str, u32); 9] = [
+    ("durable", 4),
+    ("durable-small", 4),
+    ("failover", 3),
+    ("saturated-cold", 8),
+    ("loss", 8),
+    ("latency-light", 4),
+    ("tpcc-lz4", 8),
+    ("reads", 5),
+    ("snapshot", 8),
 ];
-const SHORT_SECONDS: u32 = 8;
+
+/// `None` if the cell is not compared.
+fn seconds(cell: &Cell, is_short: bool) -> Option<u32> {
+    if is_short {
+        return SHORT_SET.iter().find(|(name, _)| *name == cell.name).map(|&(_, seconds)| seconds);
+    }
+    (cell.setup.program != Program::Bare).then_some(SECONDS)
+}
 
 pub fn names(is_short: bool) -> impl Iterator<Item = &'static str> + Clone {
-    CELLS.iter().map(|it| it.name).filter(move |name| !is_short || SHORT_SET.contains(name))
+    CELLS.iter().filter(move |cell| seconds(cell, is_short).is_some()).map(|cell| cell.name)
 }
 
 /// `programs` has the directory of each build.
@@ -38,13 +47,13 @@ pub fn case<'a>(
     data: &'a Path,
     is_short: bool,
 ) -> Result<Case<'a>, Wrong> {
-    let cell = CELLS.iter().find(|it| it.name == name).expect("the cell exists");
+    let cell = Cell::named(name);
     let unavailable = |cause| {
         Wrong::Unavailable(format!("{cause}; use --loopback to skip the cells between regions"))
     };
     process::require(network::TOOLS.into_iter().chain(cell.tools(false))).map_err(unavailable)?;
     network::acquire_privileges().map_err(unavailable)?;
-    let (metric, seconds) = (headline(cell), if is_short { SHORT_SECONDS } else { SECONDS });
+    let (metric, seconds) = (headline(cell), seconds(cell, is_short).expect("it is compared"));
     let mut baseline = None;
     let measure = move |side: usize| {
         let options =
@@ -68,14 +77,16 @@ pub fn case<'a>(
 fn headline(cell: &Cell) -> Metric {
     match cell.scenario {
         Scenario::Failover => Metric::FirstCommit,
+        Scenario::Production => Metric::P99,
+        Scenario::Steady if cell.load != Load::Saturated => Metric::Cpu,
         Scenario::ColdStart
-        | Scenario::Production
         | Scenario::Latency
         | Scenario::FullLogLatency
         | Scenario::GrowingLogLatency => Metric::P50,
         Scenario::Throughput
         | Scenario::FullLogThroughput
-        | Scenario::HighestRate
+        | Scenario::Steady
+        | Scenario::Compacting
         | Scenario::Elections => Metric::Throughput,
         Scenario::SharedPath => Metric::OtherFlow,
         Scenario::Reads => Metric::MedianBarrier,
@@ -87,6 +98,6 @@ fn headline(cell: &Cell) -> Metric {
 mod tests {
     #[test]
     fn every_cell_of_the_short_set_exists() {
-        assert!(super::names(true).eq(super::SHORT_SET));
+        assert!(super::names(true).eq(super::SHORT_SET.map(|(name, _)| name)));
     }
 }

@@ -7,11 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::report::Spread;
 
+use super::costs::ReplicaCost;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Metric {
+    /// The measured part of a run whose length depends on the library.
+    Duration,
     Settling,
     FirstCommit,
+    StartP99,
     /// The rate at which the slowest replica delivers logs.
     Throughput,
     /// The rate at which the leader delivers logs.
@@ -23,7 +28,10 @@ pub enum Metric {
     OfLinkRate,
     P50,
     P99,
+    /// Excludes the time before the first snapshot, which a long-running shard has only once.
+    P99FromSave,
     LongestGap,
+    GapRatio,
     FollowerLag,
     BusiestThread,
     MedianBarrier,
@@ -31,6 +39,9 @@ pub enum Metric {
     SnapshotRate,
     OfSnapshotGoal,
     Elections,
+    /// Of all replicas.
+    Cpu,
+    CpuRatio,
     LeaderCpu,
     FollowerCpu,
     EmulatorCpu,
@@ -39,8 +50,6 @@ pub enum Metric {
     PageFaults,
     PeakMemory,
     Connections,
-    /// The bytes that a replica writes to its disk for each byte that is committed.
-    Written,
     OtherFlow,
 }
 
@@ -55,8 +64,10 @@ impl Metric {
     fn properties(self) -> (&'static str, &'static str, usize, Better) {
         use Better::{Higher, Lower};
         match self {
+            Self::Duration => ("measured for", " s", 0, Lower),
             Self::Settling => ("settling time", " s", 2, Lower),
             Self::FirstCommit => ("first commit", " s", 2, Lower),
+            Self::StartP99 => ("p99 of the start", " ms", 0, Lower),
             Self::Throughput => ("throughput", " MB/s", 0, Higher),
             Self::Committed => ("committed", " MB/s", 0, Higher),
             Self::Offered => ("offered", " MB/s", 0, Higher),
@@ -66,7 +77,9 @@ impl Metric {
             Self::OfLinkRate => ("multiple of the link rate", "", 2, Higher),
             Self::P50 => ("p50", " ms", 1, Lower),
             Self::P99 => ("p99", " ms", 0, Lower),
+            Self::P99FromSave => ("p99 from the first save on", " ms", 0, Lower),
             Self::LongestGap => ("longest gap", " ms", 0, Lower),
+            Self::GapRatio => ("gap against no checkpoints", " times", 2, Lower),
             Self::FollowerLag => ("follower lag", " MB", 0, Lower),
             Self::BusiestThread => ("busiest thread at 630 MB/s", " %", 0, Lower),
             Self::MedianBarrier => ("median barrier", " ms", 0, Lower),
@@ -74,6 +87,8 @@ impl Metric {
             Self::SnapshotRate => ("snapshot rate", " MB/s", 0, Higher),
             Self::OfSnapshotGoal => ("share of the required rate", " %", 1, Higher),
             Self::Elections => ("elections", "", 0, Lower),
+            Self::Cpu => ("CPU", " s/GB", 2, Lower),
+            Self::CpuRatio => ("CPU against the baseline", " times", 2, Lower),
             Self::LeaderCpu => ("leader CPU", " s/GB", 2, Lower),
             Self::FollowerCpu => ("followers' CPU", " s/GB", 2, Lower),
             Self::EmulatorCpu => ("emulator CPU", " s/GB", 2, Lower),
@@ -82,7 +97,6 @@ impl Metric {
             Self::PageFaults => ("page faults", "", 0, Lower),
             Self::PeakMemory => ("peak memory", " MB", 0, Lower),
             Self::Connections => ("connections", "", 0, Lower),
-            Self::Written => ("written for each byte", "", 2, Lower),
             Self::OtherFlow => ("the other flow's share", " %", 1, Higher),
         }
     }
@@ -124,6 +138,9 @@ pub enum Statistic {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Run {
     figures: BTreeMap<Metric, f64>,
+    /// Of each host, in the cells with data directories.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    costs: Vec<ReplicaCost>,
     /// Any of these fails all goals of the cell.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     problems: Vec<String>,
@@ -131,7 +148,7 @@ pub struct Run {
 
 impl Run {
     pub fn failed(error: String) -> Self {
-        Self { figures: BTreeMap::new(), problems: vec![error] }
+        Self { problems: vec![error], ..Self::default() }
     }
 
     /// Ignores a value that could not be computed, such as a cost per GB if nothing was committed.
@@ -145,6 +162,19 @@ impl Run {
     pub fn get(&self, metric: Metric) -> f64 {
         let worst = if metric.is_higher_better() { f64::NEG_INFINITY } else { f64::INFINITY };
         self.figures.get(&metric).copied().unwrap_or(worst)
+    }
+
+    /// This run's figure as a multiple of the other's, if both have it.
+    pub fn ratio(&self, metric: Metric, other: &Self) -> Option<f64> {
+        Some(self.figures.get(&metric)? / other.figures.get(&metric)?)
+    }
+
+    pub fn set_costs(&mut self, costs: Vec<ReplicaCost>) {
+        self.costs = costs;
+    }
+
+    pub fn costs(&self) -> &[ReplicaCost] {
+        &self.costs
     }
 
     pub fn add_problem(&mut self, problem: impl Into<String>) {
@@ -205,6 +235,12 @@ mod tests {
 
     fn summary(metric: Metric, values: &[f64]) -> [f64; 2] {
         [Median, Worst].map(|statistic| metric.summarize(&runs(metric, values), statistic))
+    }
+
+    #[test]
+    fn a_baseline_without_the_figure_gives_no_ratio() {
+        let runs = runs(Metric::Cpu, &[6.0, 4.0, f64::NAN]);
+        assert_eq!([1, 2].map(|i| runs[0].ratio(Metric::Cpu, &runs[i])), [Some(1.5), None]);
     }
 
     #[test]

@@ -1,17 +1,20 @@
 //! The wide-area benchmark: three replicas on an emulated network. docs/performance.md describes the method.
 //!
-//! Read `cells.rs` first for what is measured, then `scenario.rs` for the steps of a run. The replicas and the link
-//! emulator are the C++ programs of ctest/wan, so that any build of the shared library can be measured.
+//! Read `cells.rs` first for what is measured, then `scenario.rs` for the steps of a run. The replicas and the
+//! emulators are the C++ programs of ctest/wan, so that any build of the shared library can be measured.
 
 mod baseline;
 mod cells;
 mod commits;
 pub mod compare;
+mod costs;
 mod host_setup;
+mod messages;
 mod metric;
 mod network;
 mod options;
 mod process;
+mod production;
 mod recorder;
 mod replica;
 mod report;
@@ -21,6 +24,7 @@ mod runner;
 mod sample;
 mod scenario;
 mod shard;
+mod timeline;
 mod work_directory;
 
 use crate::arguments::Wrong;

@@ -1,4 +1,4 @@
-//! Three hosts joined by the link emulator. Their network namespaces have no route out and no names, so they
+//! Three hosts joined by an emulator. Their network namespaces have no route out and no names, so they
 //! disappear with their last process.
 
 use std::ffi::OsStr;
@@ -18,6 +18,8 @@ use super::process::{self, Coprocess, Tool};
 /// Hosts are numbered from 0. Host 0 leads at the start.
 pub const HOSTS: usize = 3;
 pub const LAST_HOST: usize = HOSTS - 1;
+/// The namespace in which `delay_emulator` holds the packets between the hosts.
+const ROUTER: usize = HOSTS;
 
 pub const TOOLS: [Tool; 4] = [
     ("setpriv", "util-linux"),
@@ -38,6 +40,13 @@ pub struct Links {
     pub loss_percent: f64,
     /// Whether the programs on the hosts run at a lower priority than the emulator.
     pub favours_emulator: bool,
+}
+
+impl Links {
+    /// Such links use `delay_emulator`, which takes much less CPU time than `link_emulator`.
+    pub fn only_delay(&self) -> bool {
+        self.mbit_per_s == 0.0 && self.loss_percent == 0.0
+    }
 }
 
 pub fn address(host: usize) -> Ipv4Addr {
@@ -67,14 +76,23 @@ pub struct Network {
 
 impl Network {
     pub fn start(programs: &Path, links: Links) -> Result<Self, String> {
-        let mut command = process::command(programs.join("link_emulator"));
+        let program = if links.only_delay() { "delay_emulator" } else { "link_emulator" };
+        let mut command = process::command(programs.join(program));
         command.arg(HOSTS.to_string());
-        let mut emulator = Coprocess::spawn("the link emulator", command)?;
+        let mut emulator = Coprocess::spawn(program, command)?;
         let namespaces = emulator.read_line()?.split_whitespace().map(String::from).collect();
         let mut network = Self { emulator, namespaces, favours_emulator: links.favours_emulator };
         let Links { mbit_per_s, loss_percent, .. } = links;
+        let mut route = String::new();
+        if links.only_delay() {
+            network.configure(ROUTER, &network.router_script())?;
+            route = format!(
+                "ip route replace 10.77.0.0/29 dev wan via {} onlink congctl cubic",
+                address(ROUTER)
+            );
+        }
         for from in 0..HOSTS {
-            network.configure_host(from)?;
+            network.configure(from, &format!("{}\n{route}", host_setup::script(address(from))))?;
             for to in (0..HOSTS).filter(|&to| to != from) {
                 let is_far = from == LAST_HOST || to == LAST_HOST;
                 let delay = if is_far { links.far_round_trip_ms } else { links.round_trip_ms };
@@ -85,9 +103,24 @@ impl Network {
         Ok(network)
     }
 
-    fn configure_host(&self, host: usize) -> Result<(), String> {
-        let script = host_setup::script(address(host));
-        process::execute(self.command(host, "sh").args(["-ec", &script]))
+    /// Gives each host its device, and passes all packets between them to the emulator's queue.
+    fn router_script(&self) -> String {
+        let link = |host: usize| {
+            let (namespace, own, peer) = (&self.namespaces[host], address(ROUTER), address(host));
+            format!(
+                "ip link add to{host} up type veth peer name wan netns {namespace}
+                 ip address add {own} peer {peer} dev to{host}"
+            )
+        };
+        let mut lines: Vec<_> = (0..HOSTS).map(link).collect();
+        lines.push("echo 1 >/proc/sys/net/ipv4/ip_forward".into());
+        // Some kernels have this target, but not the `queue` statement of nft.
+        lines.push("iptables -A FORWARD -j NFQUEUE".into());
+        lines.join("\n")
+    }
+
+    fn configure(&self, host: usize, script: &str) -> Result<(), String> {
+        process::execute(self.command(host, "sh").args(["-ec", script]))
             .map_err(|error| format!("cannot configure the emulated network: {error}"))
     }
 

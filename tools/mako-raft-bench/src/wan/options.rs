@@ -17,6 +17,9 @@ pub struct WanOptions {
     /// The cells to measure [default: all]
     #[arg(value_name = "CELL", value_parser = PossibleValuesParser::new(CELLS.iter().map(|cell| cell.name)))]
     pub cells: Vec<String>,
+    /// Selects the cells of the production setup and their baselines
+    #[arg(long)]
+    pub production: bool,
     /// The directory with the programs of ctest/wan, which scripts/bench.sh --wan builds
     #[arg(long, value_name = "DIR", value_parser = programs)]
     pub programs: PathBuf,
@@ -35,10 +38,10 @@ pub struct WanOptions {
     /// The size of a snapshot [default: 1000 in `production`, 800 in `snapshot`]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     pub snapshot_mb: Option<u32>,
-    /// Prints throughput, latency, CPU use and the leader's links for every quarter second
+    /// Prints the timeline of each run, and adds the leader's links to it
     #[arg(long)]
     pub timeline: bool,
-    /// Keeps the replicas' log files in this directory
+    /// Keeps the timeline and the replicas' log files of each run in this directory
     #[arg(long, value_name = "DIR")]
     pub keep: Option<PathBuf>,
     /// A directory on the disk to measure [default: the directory for temporary files]
@@ -56,13 +59,17 @@ impl WanOptions {
     /// In the order of the report.
     pub fn selected_cells(&self) -> Vec<&'static Cell> {
         let is_named = |cell: &Cell| self.cells.iter().any(|name| name == cell.name);
-        CELLS.iter().filter(|cell| self.cells.is_empty() || is_named(cell)).collect()
+        let is_all = self.cells.is_empty() && !self.production;
+        CELLS
+            .iter()
+            .filter(|cell| is_all || is_named(cell) || self.production && cell.is_production())
+            .collect()
     }
 }
 
 /// Checks that the directory has the programs of ctest/wan.
 pub fn programs(directory: &str) -> Result<PathBuf, String> {
-    for name in ["link_emulator", "wan_replica"] {
+    for name in ["link_emulator", "delay_emulator", "wan_replica", "bare_replica"] {
         arguments::program(&format!("{directory}/{name}"))
             .map_err(|error| format!("{name}: {error}; scripts/bench.sh --wan builds it"))?;
     }

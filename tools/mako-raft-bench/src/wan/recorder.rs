@@ -1,33 +1,40 @@
-//! Samples a running shard every quarter second, and prints the timeline.
+//! Samples a running shard every quarter second, and keeps the timeline.
 
-use std::fmt::Write;
 use std::mem;
 
 use crate::clock;
 
 use super::commits::{Commits, STEP_SECONDS};
+use super::costs::Reading;
+use super::messages::Messages;
 use super::metric::{Metric, Run};
-use super::resources::{MachineUsage, ProcessUsage};
+use super::resources::{MachineUsage, ProcessUsage, ThreadUsage};
 use super::sample::{ReplicaSample, Sample};
 use super::shard::Shard;
-
-const TIMELINE_HEADER: &str =
-    "     s  MB/s  p50 ms  p99 ms lag MB  CPU %: replicas  emu idle steal  faults peak MB  \
-                               per link: connections, round trip ms, in flight/window MB, limit";
+use super::timeline;
 
 pub struct Recorder {
     shard: Shard,
+    messages: Vec<Messages>,
     commits: Commits,
     /// The sample at time 0 of the timeline.
     origin: Sample,
     latest: Sample,
+    timeline: String,
+    /// Only a printed timeline shows the links, because reading the status disturbs the leader.
     prints_timeline: bool,
 }
 
 impl Recorder {
-    pub fn new(shard: Shard, prints_timeline: bool) -> Self {
-        let (commits, origin, latest) = Default::default();
-        Self { shard, commits, origin, latest, prints_timeline }
+    pub fn new(shard: Shard, prints_timeline: bool) -> Result<Self, String> {
+        let (commits, origin, latest, timeline) = Default::default();
+        let messages = shard.messages()?;
+        Ok(Self { shard, messages, commits, origin, latest, timeline, prints_timeline })
+    }
+
+    /// Ends the replicas.
+    pub fn into_timeline(self) -> String {
+        self.timeline
     }
 
     pub fn shard(&mut self) -> &mut Shard {
@@ -42,19 +49,24 @@ impl Recorder {
         &self.latest
     }
 
+    /// Call it right after a sample.
+    pub fn reading(&self) -> Reading {
+        let threads = self.shard.running().into_iter().map(|(_, id)| ThreadUsage::of(id));
+        Reading { sample: self.latest.clone(), threads: threads.collect() }
+    }
+
     /// Starts a timeline whose time 0 is just before `action`, and returns its first sample.
     pub fn start_timeline(
         &mut self,
         event: &str,
         action: impl FnOnce(&mut Shard) -> Result<(), String>,
     ) -> Result<Sample, String> {
-        if self.prints_timeline {
-            say!("Time since {event}:\n{TIMELINE_HEADER}");
-        }
         let now = clock::now_ns() as f64 / 1e9;
         action(&mut self.shard)?;
         self.origin = self.sample(now)?;
         self.latest = self.origin.clone();
+        let links = if self.prints_timeline { timeline::LINKS_HEADER } else { "" };
+        self.extend_timeline(format!("Time since {event}:\n{}{links}", timeline::HEADER));
         Ok(self.latest.clone())
     }
 
@@ -74,14 +86,18 @@ impl Recorder {
             if self.latest.has_step_down() {
                 break;
             }
-            self.shard.check_free_space()?;
+            self.shard.check_free_space(0.0)?;
             let due = self.latest.at + STEP_SECONDS;
             clock::sleep_until((due * 1e9) as u64);
             let sample = self.sample(due)?;
             let previous = mem::replace(&mut self.latest, sample);
+            let mut row = timeline::row(self.origin.at, &previous, &self.latest, &self.commits);
             if self.prints_timeline {
-                say!("{}", self.timeline_row(&previous)?);
+                row.extend(
+                    self.leader_links()?.iter().filter(|it| !it.is_null()).map(timeline::link),
+                );
             }
+            self.extend_timeline(row);
             if is_done(self)? {
                 return Ok(true);
             }
@@ -96,7 +112,9 @@ impl Recorder {
             for commit in mem::take(&mut state.commits) {
                 self.commits.add(commit);
             }
-            replicas.push(ReplicaSample { host, state, usage: ProcessUsage::of(id)? });
+            let (usage, messages) = (ProcessUsage::of(id)?, self.messages[host].read_new()?);
+            let events = self.messages[host].events();
+            replicas.push(ReplicaSample { host, state, usage, messages, events });
         }
         let emulator = ProcessUsage::of(self.shard.emulator_id())?;
         Ok(Sample { at, replicas, emulator, machine: MachineUsage::now()? })
@@ -121,42 +139,13 @@ impl Recorder {
         self.latest.leader().map_or(Ok(Vec::new()), |leader| self.shard.links(leader.host))
     }
 
-    fn timeline_row(&self, previous: &Sample) -> Result<String, String> {
-        let latest = &self.latest;
-        let period = previous.at..latest.at;
-        let latency = |percent| {
-            self.commits.latency_ms(&period, percent).map_or("-".into(), |ms| format!("{ms:.1}"))
-        };
-        let cpu = |now: ProcessUsage, then: ProcessUsage| {
-            format!("{:4.0}", 100.0 * (now.cpu_seconds - then.cpu_seconds) / STEP_SECONDS)
-        };
-        let replicas = latest.replicas.iter().zip(&previous.replicas);
-        let mut row = format!(
-            "{:6.2} {:5.0} {:>7} {:>7} {:6.0} {:>16} {} {:4.0} {:5.0} {:7} {:7.0}",
-            latest.at - self.origin.at,
-            self.commits.mb_per_s(&period),
-            latency(50),
-            latency(99),
-            latest.follower_lag_mb(),
-            replicas.map(|(now, then)| cpu(now.usage, then.usage)).collect::<String>(),
-            cpu(latest.emulator, previous.emulator),
-            latest.machine.idle_percent_since(previous.machine),
-            latest.machine.stolen_percent_since(previous.machine),
-            latest.page_faults() - previous.page_faults(),
-            latest.peak_mb(),
-        );
-        for link in self.leader_links()?.iter().filter(|link| !link.is_null()) {
-            let number = |key: &str| link[key].as_f64().unwrap_or(0.0);
-            let _ = write!(
-                row,
-                "  | {:2} {:3.0} {:3.0}/{:<3.0} {:9}",
-                number("connections"),
-                number("round_trip_seconds") * 1e3,
-                number("in_flight_bytes") / 1e6,
-                number("window_bytes") / 1e6,
-                link["limited_by"].as_str().unwrap_or("-"),
-            );
+    /// Adds `text`, and the messages of the latest sample.
+    fn extend_timeline(&mut self, text: String) {
+        for line in [text].into_iter().chain(timeline::messages(&self.latest)) {
+            if self.prints_timeline {
+                say!("{line}");
+            }
+            self.timeline.extend([&line, "\n"]);
         }
-        Ok(row)
     }
 }

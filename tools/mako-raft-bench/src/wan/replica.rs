@@ -19,15 +19,18 @@ pub struct ReplicaState {
     pub snapshot_bytes: u64,
     /// The duration of the barrier, in the answer to `read`.
     pub read_ms: f64,
-    /// Only in the answer to `commits`.
+    /// This and the following are only in the answer to `commits`.
     pub commits: Vec<Commit>,
+    /// All syncs of the Raft log, and the longest since the previous such answer.
+    pub syncs: u64,
+    pub longest_sync_ms: f64,
 }
 
 impl ReplicaState {
     pub fn parse(answer: &str) -> Result<Self, String> {
         let (state, commits) = answer.split_once(" commits=").unwrap_or((answer, ""));
         let words = Words::parse(&format!("state {state}"));
-        // wan_replica and wan_reader have only some words in common.
+        // The programs have only some words in common.
         let optional = |key: &str| words.find::<u64>(key).map(Option::unwrap_or_default);
         let commits = commits.trim_end().split_terminator(',').map(|commit| {
             parse_commit(commit)
@@ -43,6 +46,8 @@ impl ReplicaState {
             wrong: words.get("wrong")?,
             snapshot_bytes: optional("snapshot_bytes")?,
             read_ms: optional("read_us")? as f64 / 1e3,
+            syncs: optional("syncs")?,
+            longest_sync_ms: optional("longest_sync_us")? as f64 / 1e3,
             commits: commits.collect::<Result<_, _>>()?,
         })
     }

@@ -9,14 +9,18 @@ use crate::figures::json;
 use crate::report::{load, save, Page, Section};
 
 use super::cells::CELLS;
+use super::costs;
 use super::metric::Metric;
 use super::metric::Statistic::{Median, Worst};
+use super::network::HOSTS;
 use super::results::{merge, CellResult};
 
 const RESULTS: &str = "performance/wan.json";
-/// The cells that the page shows.
-const HEADLINES: [&str; 6] =
-    ["cold-start", "failover", "saturated-cold", "tls", "production", "loss"];
+/// The cells that the page shows besides those of the production setup.
+const HEADLINES: [&str; 4] = ["failover", "saturated-cold", "tls", "loss"];
+/// The cell for which a summary shows the costs of each replica.
+const COSTS_HEADLINE: &str = "production";
+const ROLES: [&str; HOSTS] = ["leader", "follower 1", "follower 2"];
 
 const COSTS: [Metric; 8] = [
     Metric::LeaderCpu,
@@ -56,7 +60,8 @@ pub fn update(out: &Path, new: Option<&CellResult>) -> Result<(), String> {
     save(&out.join(RESULTS), &json::file(&results))?;
     // Read back, so that the tables are always made from the same rounded numbers.
     results = load(&out.join(RESULTS))?.unwrap_or_default();
-    results.retain(|it| HEADLINES.contains(&it.cell.as_str()));
+    let shown = CELLS.iter().filter(|cell| cell.is_production() || HEADLINES.contains(&cell.name));
+    results.retain(|it| shown.clone().any(|cell| cell.name == it.cell));
     Page::load(out)?.update(Section::Wan, &summary(&results))
 }
 
@@ -66,12 +71,13 @@ fn summary(results: &[CellResult]) -> String {
         "| cell | commit | runs | median (worst run) | missed goals |\n|---|---|---|---|---|\n",
     );
     text.extend(results.iter().filter_map(summary_row));
+    text += &replica_costs(results.iter().filter(|it| it.cell == COSTS_HEADLINE));
     text + "\n" + &notes(results)
 }
 
 fn summary_row(result: &CellResult) -> Option<String> {
     let cell = CELLS.iter().find(|cell| cell.name == result.cell)?;
-    let CellResult { runs, seconds, .. } = result;
+    let (runs, seconds) = (&result.runs, result.measured_seconds());
     // Keeping up with the load is a precondition of a latency goal, and of interest only if it fails.
     let goals =
         cell.goals.iter().filter(|goal| goal.metric != Metric::OfOffered || !goal.is_met(runs));
@@ -88,7 +94,7 @@ fn summary_row(result: &CellResult) -> Option<String> {
     let missed: Vec<_> =
         missed.map(|goal| format!("**{}: {goal}**", goal.metric.label())).collect();
     Some(format!(
-        "| {} | {} | {} × {seconds} s | {} | {} |\n",
+        "| {} | {} | {} × {seconds:.0} s | {} | {} |\n",
         title(result),
         result.library,
         runs.len(),
@@ -110,11 +116,29 @@ pub fn tables(results: &[CellResult]) -> String {
         "|---".repeat(COSTS.len() + 2)
     );
     for result in results {
-        let CellResult { runs, seconds, .. } = result;
+        let (runs, seconds) = (&result.runs, result.measured_seconds());
         let costs = COSTS.map(|metric| metric.format(metric.summarize(runs, Median))).join(" | ");
-        let _ = writeln!(text, "| {} | {} × {seconds} s | {costs} |", title(result), runs.len());
+        let _ = writeln!(text, "| {} | {} × {seconds:.0} s | {costs} |", title(result), runs.len());
     }
-    text + "\n" + &notes(results)
+    text + &replica_costs(results.iter()) + "\n" + &notes(results)
+}
+
+/// A table, or nothing if no run has these costs.
+fn replica_costs<'a>(results: impl Iterator<Item = &'a CellResult>) -> String {
+    let mut rows = String::new();
+    for result in results {
+        for (host, role) in ROLES.iter().enumerate() {
+            let runs: Vec<_> = result.runs.iter().filter_map(|run| run.costs().get(host)).collect();
+            if !runs.is_empty() {
+                let _ =
+                    writeln!(rows, "| {} | {role} | {} |", title(result), costs::columns(&runs));
+            }
+        }
+    }
+    if rows.is_empty() {
+        return rows;
+    }
+    format!("\nThe median cost of a committed GB:\n\n{}{rows}", costs::HEADER)
 }
 
 fn title(result: &CellResult) -> String {
@@ -184,7 +208,7 @@ mod tests {
         for result in [
             result("failover", None, &[Some(1.0), None, Some(2.0)]),
             result("cold-start", None, &[Some(9.0)]),
-            result("scanning-start", None, &[Some(1.0)]),
+            result("reads", None, &[Some(1.0)]),
             result("cold-start", Some(120), &[Some(1.0)]),
             result("cold-start", None, &[Some(4.0)]),
         ] {
@@ -194,7 +218,7 @@ mod tests {
         let page = fs::read_to_string(&path).unwrap();
         let rows: Vec<_> = page.lines().filter(|line| line.contains("settling")).collect();
         let expected = [
-            ("| `cold-start` | abc | 1 × 12 s | settling time 4.00 s,", "median ≤ 3 s** |"),
+            ("| `cold-start` | abc | 1 × 12 s | settling time 4.00 s,", "median ≤ 2 s** |"),
             ("| `cold-start` at 120 MB/s | abc | 1 × 12 s | settling time 1.00 s,", "|  |"),
             ("| `failover` | abc | 3 × 12 s | settling time 2.00 s (not settled),", "|  |"),
         ];
@@ -211,7 +235,7 @@ mod tests {
             result("failover", None, &[Some(1.0), None, Some(2.0)]),
         ]);
         for row in [
-            "| 4.00 s | 4.00 s | median ≤ 3 s | **no** (0 of 1 runs) |",
+            "| 4.00 s | 4.00 s | median ≤ 2 s | **no** (0 of 1 runs) |",
             "| 2.00 s | not settled | median ≤ 3 s | yes (2 of 3 runs) |",
         ] {
             assert!(text.contains(row), "{text}");

@@ -1,4 +1,4 @@
-//! CPU time, page faults and memory of other processes and of the machine, from /proc.
+//! CPU time, page faults, memory and I/O of other processes and of the machine, from /proc.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,6 +18,10 @@ pub struct ProcessUsage {
     pub page_faults: f64,
     pub peak_mb: f64,
     pub written_mb: f64,
+    pub read_mb: f64,
+    /// Of the emulated host on which the process runs.
+    pub sent_mb: f64,
+    pub received_mb: f64,
 }
 
 impl ProcessUsage {
@@ -26,10 +30,19 @@ impl ProcessUsage {
             read(&format!("/proc/{id}/status"), |text| crate::usage::field(text, "VmHWM:"))?;
         let usage = read(&format!("/proc/{id}/stat"), |stat| Self::parse(stat, peak_kib))?;
         // A kernel may be built without this file.
-        let written = read(&format!("/proc/{id}/io"), |text| {
-            text.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse::<f64>().ok()
-        });
-        Ok(Self { written_mb: written.unwrap_or(0.0) / 1e6, ..usage })
+        let io = fs::read_to_string(format!("/proc/{id}/io")).unwrap_or_default();
+        let [written_mb, read_mb] = ["write_bytes:", "read_bytes:"]
+            .map(|name| crate::usage::field(&io, name).unwrap_or(0) as f64 / 1e6);
+        let traffic = read(&format!("/proc/{id}/net/dev"), |text| Some(Self::parse_traffic(text)))?;
+        let (received_mb, sent_mb) = traffic.unwrap_or_default();
+        Ok(Self { written_mb, read_mb, sent_mb, received_mb, ..usage })
+    }
+
+    /// The MB that were received and sent, if the process is on an emulated host.
+    fn parse_traffic(devices: &str) -> Option<(f64, f64)> {
+        let (_, counters) = devices.split_once(" wan:")?;
+        let mb = |column| Some(counters.split_whitespace().nth(column)?.parse::<f64>().ok()? / 1e6);
+        mb(0).zip(mb(8))
     }
 
     fn parse(stat: &str, peak_kib: u64) -> Option<Self> {
@@ -40,7 +53,7 @@ impl ProcessUsage {
             cpu_seconds: (field(14)? + field(15)?) / TICKS_PER_SECOND,
             page_faults: field(10)? + field(12)?,
             peak_mb: peak_kib as f64 * 1024.0 / 1e6,
-            written_mb: 0.0,
+            ..Self::default()
         })
     }
 }
@@ -77,26 +90,58 @@ impl MachineUsage {
     }
 }
 
-/// The CPU seconds of each library thread, except those that run the host's callbacks.
-pub struct ThreadUsage(BTreeMap<std::ffi::OsString, f64>);
+/// The name and the CPU seconds of each thread of a process, by its id.
+pub struct ThreadUsage(BTreeMap<u32, (String, f64)>);
+
+impl FromIterator<(u32, String, f64)> for ThreadUsage {
+    fn from_iter<I: IntoIterator<Item = (u32, String, f64)>>(threads: I) -> Self {
+        Self(threads.into_iter().map(|(id, name, seconds)| (id, (name, seconds))).collect())
+    }
+}
 
 impl ThreadUsage {
-    pub fn of(processes: impl Iterator<Item = u32>) -> Self {
-        let tasks = processes.flat_map(|id| fs::read_dir(format!("/proc/{id}/task"))).flatten();
+    const LIBRARY_PREFIX: &str = "mako-raft-";
+    const CALLBACKS: &str = "callbacks";
+
+    pub fn of(process: u32) -> Self {
+        let tasks = fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten();
         let threads = tasks.flatten().filter_map(|task| {
             let read = |file: &str| fs::read_to_string(task.path().join(file)).ok();
-            if read("comm")?.strip_prefix("mako-raft-")?.starts_with('p') {
-                return None;
-            }
             let nanoseconds: f64 = read("schedstat")?.split(' ').next()?.parse().ok()?;
-            Some((task.file_name(), nanoseconds / 1e9))
+            let id = task.file_name().to_str()?.parse().ok()?;
+            Some((id, read("comm")?.trim_end().to_owned(), nanoseconds / 1e9))
         });
-        Self(threads.collect())
+        threads.collect()
     }
 
+    fn since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = (&'a str, f64)> {
+        self.0.iter().map(|(id, (name, seconds))| {
+            (name.as_str(), seconds - earlier.0.get(id).map_or(0.0, |(_, before)| *before))
+        })
+    }
+
+    fn group(name: &str) -> &str {
+        match name.trim_start_matches(Self::LIBRARY_PREFIX).trim_end_matches(char::is_numeric) {
+            "p" => Self::CALLBACKS,
+            group => group,
+        }
+    }
+
+    /// Adds up the threads whose names differ only in their number.
+    pub fn groups_since(&self, earlier: &Self) -> BTreeMap<String, f64> {
+        let mut groups = BTreeMap::new();
+        for (name, seconds) in self.since(earlier) {
+            *groups.entry(Self::group(name).to_owned()).or_default() += seconds;
+        }
+        groups
+    }
+
+    /// Of the library's threads, except those that run the host's callbacks.
     pub fn busiest_seconds_since(&self, earlier: &Self) -> Option<f64> {
-        let used = self.0.iter().map(|(id, seconds)| seconds - earlier.0.get(id).unwrap_or(&0.0));
-        used.reduce(f64::max)
+        let own = self.since(earlier).filter(|(name, _)| {
+            name.starts_with(Self::LIBRARY_PREFIX) && Self::group(name) != Self::CALLBACKS
+        });
+        own.map(|(_, seconds)| seconds).reduce(f64::max)
     }
 }
 
@@ -105,13 +150,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_the_traffic_of_the_emulated_link_counts() {
+        let devices = "    lo: 7 1 0 0 0 0 0 0 7 1\n   wan:2000000 5 0 0 0 0 0 0 3000000 6\n";
+        assert_eq!(ProcessUsage::parse_traffic(devices), Some((2.0, 3.0)));
+    }
+
+    #[test]
     fn a_process_is_counted_without_its_children() {
         let stat = "7 (a) b) S 1 7 7 0 -1 4194304 1000 9 20 9 150 75 9 9 20 0";
         let expected = ProcessUsage {
             cpu_seconds: 2.25,
             page_faults: 1020.0,
             peak_mb: 1.024,
-            written_mb: 0.0,
+            ..ProcessUsage::default()
         };
         assert_eq!(ProcessUsage::parse(stat, 1000), Some(expected));
     }

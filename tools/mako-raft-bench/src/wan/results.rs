@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::report::machine;
 
 use super::cells::{Cell, Load, CELLS};
-use super::metric::Run;
+use super::metric::{Metric, Run, Statistic};
 use super::options::WanOptions;
 
 /// The runs of one cell, and how they were made.
@@ -41,6 +41,15 @@ impl CellResult {
             machine: machine::describe(),
             date: machine::date(),
             runs: Vec::new(),
+        }
+    }
+
+    pub fn measured_seconds(&self) -> f64 {
+        let median = Metric::Duration.summarize(&self.runs, Statistic::Median);
+        if median.is_finite() {
+            median
+        } else {
+            self.seconds.into()
         }
     }
 }

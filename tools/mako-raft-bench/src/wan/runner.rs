@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::scratch::Scratch;
 
 use super::baseline;
-use super::cells::{Cell, Load, Reference, CELLS};
+use super::cells::{Cell, Load, Ratio, Reference};
 use super::metric::{Metric, Run};
 use super::network::Links;
 use super::options::WanOptions;
@@ -20,7 +20,7 @@ struct Baseline {
     reference: Reference,
     links: Links,
     round: usize,
-    mb_per_s: f64,
+    run: Run,
 }
 
 pub struct Runner<'a> {
@@ -41,10 +41,15 @@ impl<'a> Runner<'a> {
 
     pub fn run(&mut self, cell: &Cell) -> Result<Run, String> {
         let reference = cell.reference(self.options.rate.is_some());
-        let baseline = reference.map(|reference| self.baseline(reference, cell)).transpose()?;
-        let run = self.measure(cell, baseline)?;
+        let baseline =
+            reference.map(|reference| self.baseline_rate(reference, cell)).transpose()?;
+        let mut run = self.measure(cell, baseline)?;
+        if let Some(Ratio { metric, figure, against }) = cell.ratio {
+            let other = self.baseline(Reference::Cell(against), cell)?;
+            run.set(metric, run.ratio(figure, &other));
+        }
         if run.problems().is_empty() {
-            self.remember(Reference::Cell(cell.name), cell.links, run.get(Metric::Throughput));
+            self.remember(Reference::Cell(cell.name), cell.links, &run);
         }
         Ok(run)
     }
@@ -58,41 +63,51 @@ impl<'a> Runner<'a> {
         if let (Load::Share { .. }, Some(reference), None) =
             (cell.load, cell.reference(false), *baseline)
         {
-            *baseline = Some(self.baseline(reference, cell)?);
+            *baseline = Some(self.baseline_rate(reference, cell)?);
         }
         self.measure(cell, *baseline)
     }
 
+    fn baseline_rate(&mut self, reference: Reference, cell: &Cell) -> Result<f64, String> {
+        Ok(self.baseline(reference, cell)?.get(Metric::Throughput))
+    }
+
     /// A baseline for a comparison is measured in every round. One that only sets the rate is measured once.
-    fn baseline(&mut self, reference: Reference, cell: &Cell) -> Result<f64, String> {
+    fn baseline(&mut self, reference: Reference, cell: &Cell) -> Result<Run, String> {
         let known = self.baselines.iter().find(|known| {
             (known.reference, known.links) == (reference, cell.links)
-                && (known.round == self.round || cell.load != Load::Saturated)
+                && (known.round == self.round || matches!(cell.load, Load::Share { .. }))
         });
         if let Some(known) = known {
-            return Ok(known.mb_per_s);
+            return Ok(known.run.clone());
         }
         let WanOptions { programs, seconds, .. } = self.options;
-        let mb_per_s = match reference {
+        let run = match reference {
             Reference::Iperf => {
-                baseline::link_rate(programs, self.directory, cell.links, *seconds)?
+                let rate = baseline::link_rate(programs, self.directory, cell.links, *seconds)?;
+                let mut run = Run::default();
+                run.set(Metric::Throughput, rate);
+                run
             }
-            Reference::Disk => baseline::disk_rate(self.directory)?,
             Reference::Cell(name) => {
-                let other = CELLS.iter().find(|it| it.name == name).expect("the cell exists");
-                let run = self.measure(other, None)?;
+                let run = self.measure(Cell::named(name), None).unwrap_or_else(Run::failed);
                 if let Some(problem) = run.problems().first() {
                     return Err(format!("in the baseline {name}, {problem}"));
                 }
-                run.get(Metric::Throughput)
+                run
             }
         };
-        self.remember(reference, cell.links, mb_per_s);
-        Ok(mb_per_s)
+        self.remember(reference, cell.links, &run);
+        Ok(run)
     }
 
-    fn remember(&mut self, reference: Reference, links: Links, mb_per_s: f64) {
-        self.baselines.push(Baseline { reference, links, round: self.round, mb_per_s });
+    fn remember(&mut self, reference: Reference, links: Links, run: &Run) {
+        self.baselines.push(Baseline { reference, links, round: self.round, run: run.clone() });
+    }
+
+    fn keep(&self, cell: &Cell, file: &str, text: &str) -> Result<(), String> {
+        let Some(keep) = &self.options.keep else { return Ok(()) };
+        crate::report::save(&keep.join(format!("{}.{}/{file}", cell.name, self.round)), text)
     }
 
     fn measure(&self, cell: &Cell, baseline: Option<f64>) -> Result<Run, String> {
@@ -108,9 +123,17 @@ impl<'a> Runner<'a> {
             setup.snapshot_mb = options.snapshot_mb.unwrap_or(setup.snapshot_mb);
         }
         let scratch = Scratch::new(Some(self.directory))?;
+        if setup.durable {
+            // The file system may still be freeing the gigabytes of the previous run.
+            let synced = fs::File::open(scratch.path()).and_then(|directory| directory.sync_all());
+            synced.map_err(|error| format!("{}: {error}", scratch.path().display()))?;
+        }
         let result =
             Shard::start(&options.programs, scratch.path(), cell.links, setup).and_then(|shard| {
-                scenario::run(cell, parameters, Recorder::new(shard, options.timeline))
+                let mut recorder = Recorder::new(shard, options.timeline)?;
+                let result = scenario::run(cell, parameters, &mut recorder);
+                self.keep(cell, "timeline.txt", &recorder.into_timeline())?;
+                result
             });
         for name in PROCESSES {
             let Ok(log) = fs::read_to_string(scratch.path().join(format!("{name}.log"))) else {
@@ -122,12 +145,7 @@ impl<'a> Runner<'a> {
                     eprintln!("{name}: {line}");
                 }
             }
-            if let Some(keep) = &options.keep {
-                crate::report::save(
-                    &keep.join(format!("{}.{}/{name}.log", cell.name, self.round)),
-                    &log,
-                )?;
-            }
+            self.keep(cell, &format!("{name}.log"), &log)?;
         }
         result
     }

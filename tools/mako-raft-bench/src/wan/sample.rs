@@ -1,15 +1,20 @@
 //! The counters of all processes at one moment, and the figures between two such moments.
 
 use super::commits::LOG_MB;
+use super::messages::Events;
 use super::metric::{Metric, Run};
 use super::replica::ReplicaState;
 use super::resources::{MachineUsage, ProcessUsage};
+use super::shard::PROCESSES;
 
 #[derive(Clone, Debug, Default)]
 pub struct ReplicaSample {
     pub host: usize,
     pub state: ReplicaState,
     pub usage: ProcessUsage,
+    /// Since the previous sample.
+    pub messages: Vec<String>,
+    pub events: Events,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -51,12 +56,16 @@ impl Sample {
         self.replicas.iter().map(|replica| replica.usage.peak_mb).fold(0.0, f64::max)
     }
 
-    /// What the busiest replica has written since `earlier`, for each byte that was committed.
-    pub fn written_since(&self, earlier: &Sample) -> Option<f64> {
-        let pairs = self.replicas.iter().zip(&earlier.replicas);
-        let written = pairs.map(|(now, then)| now.usage.written_mb - then.usage.written_mb);
-        let most = written.reduce(f64::max).filter(|&megabytes| megabytes > 0.0)?;
-        Some(most / (self.committed_mb() - earlier.committed_mb()))
+    pub fn has_begun_save(&self) -> bool {
+        self.replicas.iter().any(|replica| replica.events.saves_begun > 0)
+    }
+
+    /// A process that has no snapshot, or has not compacted its Raft log since `earlier`.
+    pub fn not_compacted_since(&self, earlier: &Sample) -> Option<&'static str> {
+        let (replica, _) = self.replicas.iter().zip(&earlier.replicas).find(|(now, then)| {
+            now.events.snapshots == 0 || now.events.compactions == then.events.compactions
+        })?;
+        Some(PROCESSES[replica.host])
     }
 
     /// Rates and costs since `earlier`, which must have the same replicas.
@@ -96,7 +105,7 @@ mod tests {
         let usage = |cpu_seconds| ProcessUsage { cpu_seconds, ..ProcessUsage::default() };
         let replicas = replicas.into_iter().enumerate().map(|(host, (delivered, cpu))| {
             let state = ReplicaState { at, delivered, leads: host == 1, ..ReplicaState::default() };
-            ReplicaSample { host, state, usage: usage(cpu) }
+            ReplicaSample { host, state, usage: usage(cpu), ..ReplicaSample::default() }
         });
         Sample {
             at,
@@ -104,6 +113,21 @@ mod tests {
             emulator: usage(emulator_seconds),
             ..Sample::default()
         }
+    }
+
+    #[test]
+    fn every_replica_needs_a_snapshot_and_a_new_compaction() {
+        let with = |counts: [(u32, u32); 3]| {
+            let mut sample = sample(0.0, [(0, 0.0); 3], 0.0);
+            for (replica, (snapshots, compactions)) in sample.replicas.iter_mut().zip(counts) {
+                replica.events = Events { snapshots, compactions, saves_begun: 0 };
+            }
+            sample
+        };
+        let missing = |counts| with(counts).not_compacted_since(&with([(0, 0), (0, 0), (1, 1)]));
+        assert_eq!(missing([(1, 1), (0, 1), (1, 2)]), Some("p1"));
+        assert_eq!(missing([(1, 1), (1, 1), (2, 1)]), Some("p2"));
+        assert_eq!(missing([(1, 1), (1, 1), (1, 2)]), None);
     }
 
     #[test]

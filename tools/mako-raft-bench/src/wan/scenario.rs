@@ -7,8 +7,8 @@ use crate::report::Spread;
 use super::cells::{Cell, Scenario};
 use super::metric::{Metric, Run};
 use super::network::{HOSTS, LAST_HOST};
+use super::production::Started;
 use super::recorder::Recorder;
-use super::resources::ThreadUsage;
 use super::sample::Sample;
 
 /// The p50 has settled once it stays below this many round trips.
@@ -16,10 +16,6 @@ const SETTLED_ROUND_TRIPS: f64 = 1.15;
 /// The highest rate at which Mako is deployed, in MB/s.
 const MAKO_PEAK_RATE: f64 = 630.0;
 
-/// The search for the highest rate begins with this many MB/s, and raises it by this factor.
-const FIRST_RATE: f64 = 50.0;
-const RATE_STEP: f64 = 1.15;
-const SUSTAINED_ROUND_TRIPS: f64 = 1.2;
 /// Cubic needs this long to divide a path.
 const SHARED_SECONDS_MIN: f64 = 40.0;
 
@@ -34,7 +30,7 @@ pub struct Parameters {
 }
 
 /// Runs the cell's scenario, and then checks the logs.
-pub fn run(cell: &Cell, parameters: Parameters, mut recorder: Recorder) -> Result<Run, String> {
+pub fn run(cell: &Cell, parameters: Parameters, recorder: &mut Recorder) -> Result<Run, String> {
     let expected_term = recorder.shard().highest_term()?;
     let mut trial = Trial { cell, parameters, recorder, expected_term };
     let mut run = trial.measure()?;
@@ -42,6 +38,8 @@ pub fn run(cell: &Cell, parameters: Parameters, mut recorder: Recorder) -> Resul
     if let Some(rate) = parameters.rate {
         run.set(Metric::Offered, rate);
         run.set(Metric::OfOffered, 100.0 * run.get(Metric::Committed) / rate);
+    } else if let Some(baseline) = parameters.baseline {
+        run.set(Metric::OfBaseline, 100.0 * run.get(Metric::Throughput) / baseline);
     }
     trial.check(&mut run)?;
     Ok(run)
@@ -50,7 +48,7 @@ pub fn run(cell: &Cell, parameters: Parameters, mut recorder: Recorder) -> Resul
 struct Trial<'a> {
     cell: &'a Cell,
     parameters: Parameters,
-    recorder: Recorder,
+    recorder: &'a mut Recorder,
     /// A higher term at the end means an unplanned election.
     expected_term: u64,
 }
@@ -58,9 +56,6 @@ struct Trial<'a> {
 impl Trial<'_> {
     fn measure(&mut self) -> Result<Run, String> {
         let seconds = self.parameters.seconds;
-        if self.cell.scenario == Scenario::HighestRate {
-            self.parameters.rate = Some(FIRST_RATE);
-        }
         let load = self.load_command("load");
         let event = format!("the start of the load in {}", self.cell.name);
         let start = self.recorder.start_timeline(&event, |shard| shard.ask(0, &load).map(drop))?;
@@ -70,7 +65,13 @@ impl Trial<'_> {
                 self.settling_figures(&start)
             }
             Scenario::Failover => self.failover(&start),
-            Scenario::Production => self.production(&start),
+            Scenario::Production => {
+                let rate = self.parameters.rate.expect("the cell has a rate");
+                let log_disk_mb = setting_mb("MAKO_RAFT_LOG_DISK_BYTES", "4 GiB")?;
+                Started::wait(self.recorder)?.through_compaction(rate, log_disk_mb)
+            }
+            Scenario::Steady => Started::wait(self.recorder)?.steady(seconds),
+            Scenario::Compacting => Started::wait(self.recorder)?.compacting(seconds),
             Scenario::Throughput => self.throughput(),
             Scenario::FullLogThroughput => {
                 self.fill_log()?;
@@ -97,7 +98,6 @@ impl Trial<'_> {
                 self.recorder.run_for(seconds)?;
                 self.recorder.figures_since(&start)
             }
-            Scenario::HighestRate => self.highest_rate(&start),
             Scenario::SharedPath => self.shared_path(),
             Scenario::Reads => self.reads(),
             Scenario::Snapshot => self.snapshot(),
@@ -107,6 +107,9 @@ impl Trial<'_> {
     fn check(&mut self, run: &mut Run) -> Result<(), String> {
         if self.recorder.latest().committed_mb() == 0.0 {
             run.add_problem("nothing was committed during the run");
+        }
+        if run.get(Metric::P50) < 0.9 * self.cell.links.round_trip_ms {
+            run.add_problem("logs were committed in less than a round trip");
         }
         let states = self.recorder.shard().drain()?;
         let terms = self.recorder.shard().highest_term()?.saturating_sub(self.expected_term);
@@ -187,44 +190,18 @@ impl Trial<'_> {
         self.settling_figures(&kill)
     }
 
-    /// Runs until the library has, by its own rules, stored a snapshot on every replica.
-    fn production(&mut self, start: &Sample) -> Result<Run, String> {
-        let rate = self.parameters.rate.expect("the cell has a rate");
-        let checkpoint_mb = setting_mb("MAKO_RAFT_LOG_DISK_BYTES", "4 GiB")?;
-        let timeout = 60.0 + 4.0 * checkpoint_mb / rate;
-        let mut host = 0;
-        let is_stored = self.recorder.run_until(timeout, |now| {
-            if now.latest().committed_mb() >= checkpoint_mb
-                && !now.shard().status(host)?["snapshot"]["stored"].is_null()
-            {
-                host += 1;
-            }
-            Ok(host == HOSTS)
-        })?;
-        // Compaction follows the snapshot, and can delay commits too.
-        let elapsed = self.recorder.latest().at - start.at;
-        self.recorder.run_for((self.parameters.seconds - elapsed).max(3.0))?;
-        let mut run = self.recorder.figures_since(start)?;
-        if !is_stored {
-            run.add_problem(format!("a replica had stored no snapshot after {elapsed:.0} s"));
-        }
-        Ok(run)
-    }
-
-    fn thread_usage(&mut self) -> ThreadUsage {
-        ThreadUsage::of(self.recorder.shard().running().into_iter().map(|(_, id)| id))
-    }
-
     fn throughput(&mut self) -> Result<Run, String> {
-        let Parameters { seconds, baseline, .. } = self.parameters;
-        let half = self.recorder.run_for(seconds / 2.0)?;
-        let threads = self.thread_usage();
-        let megabytes = self.recorder.run_for(seconds / 2.0)?.committed_mb() - half.committed_mb();
-        let busiest = self.thread_usage().busiest_seconds_since(&threads);
-        let mut run = self.recorder.figures_since(&half)?;
+        self.recorder.run_for(self.parameters.seconds / 2.0)?;
+        let half = self.recorder.reading();
+        self.recorder.run_for(self.parameters.seconds / 2.0)?;
+        let end = self.recorder.reading();
+        let megabytes = end.sample.committed_mb() - half.sample.committed_mb();
+        let threads = end.threads.iter().zip(&half.threads);
+        let busiest =
+            threads.filter_map(|(now, then)| now.busiest_seconds_since(then)).reduce(f64::max);
+        let mut run = self.recorder.figures_since(&half.sample)?;
         let throughput = run.get(Metric::Throughput);
         run.set(Metric::BusiestThread, busiest.map(|cpu| 100.0 * cpu / megabytes * MAKO_PEAK_RATE));
-        run.set(Metric::OfBaseline, baseline.map(|baseline| 100.0 * throughput / baseline));
         if self.cell.links.mbit_per_s > 0.0 {
             run.set(Metric::OfLinkRate, 8.0 * throughput / self.cell.links.mbit_per_s);
         }
@@ -237,28 +214,6 @@ impl Trial<'_> {
         let start = self.recorder.run_for(1.0)?;
         self.recorder.run_for(seconds)?;
         self.recorder.figures_since(&start)
-    }
-
-    /// Raises the rate until it is missed twice in a row.
-    fn highest_rate(&mut self, start: &Sample) -> Result<Run, String> {
-        if !self.recorder.run_until(120.0, |now| Ok(now.shard().has_compacted()))? {
-            return Err("a replica had not compacted its Raft log after 120 s".into());
-        }
-        let limit_ms = SUSTAINED_ROUND_TRIPS * self.cell.links.round_trip_ms;
-        let (mut best, mut rate, mut misses) = (Run::default(), FIRST_RATE, 0);
-        while misses < 2 {
-            self.parameters.rate = Some(rate);
-            let run = self.latency(self.parameters.seconds / 6.0)?;
-            if run.get(Metric::P50) <= limit_ms && run.get(Metric::Throughput) >= 0.95 * rate {
-                (best, rate, misses) = (run, rate * RATE_STEP, 0);
-            } else {
-                misses += 1;
-            }
-        }
-        let throughput = best.get(Metric::Throughput);
-        best.set(Metric::OfBaseline, self.parameters.baseline.map(|it| 100.0 * throughput / it));
-        best.set(Metric::Written, self.recorder.latest().written_since(start));
-        Ok(best)
     }
 
     /// Another flow begins once the link has filled the path.

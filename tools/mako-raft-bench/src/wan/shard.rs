@@ -4,11 +4,13 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{json, Map, Value};
 
 use super::baseline::Flows;
+use super::messages::Messages;
 use super::network::{address, Links, Network, HOSTS, LAST_HOST};
 use super::process::{self, wait_for, Coprocess};
 use super::replica::{wrong_and_missing, ReplicaState};
@@ -16,25 +18,35 @@ use super::replica::{wrong_and_missing, ReplicaState};
 /// The process on each host.
 pub const PROCESSES: [&str; HOSTS] = ["localhost", "p1", "p2"];
 const PARTITIONS: usize = 24;
-const RESERVED_DISK_BYTES: u64 = 2 << 30;
+const RESERVED_DISK_MB: f64 = 2_200.0;
 const STATUS_PORT: u16 = 18_000;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 /// A log is missing if no replica has delivered anything for this long.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// What runs on the hosts.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Program {
+    /// A host that compares every byte of every log.
+    Checking,
+    /// The same, but the last host offers read barriers.
+    WithReader,
+    /// A host that declares live scans and read-only logs, and spends almost no CPU time itself.
+    Production,
+    /// The baseline without the library. It always encrypts and syncs.
+    Bare,
+}
+
 /// How the replicas are started.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Setup {
+    pub program: Program,
     /// "random", "tpcc" or "small".
     pub logs: &'static str,
     /// With 0, the host has no snapshot callbacks.
     pub snapshot_mb: u32,
     pub tls: bool,
     pub durable: bool,
-    /// Whether the Raft log on disk is short enough to be compacted within seconds.
-    pub compacts_early: bool,
-    /// Whether the last host offers read barriers.
-    pub reader: bool,
     pub environment: &'static [(&'static str, &'static str)],
 }
 
@@ -56,7 +68,7 @@ impl Shard {
         links: Links,
         setup: Setup,
     ) -> Result<Self, String> {
-        if setup.reader && !programs.join("wan_reader").exists() {
+        if setup.program == Program::WithReader && !programs.join("wan_reader").exists() {
             return Err("this library has no read barrier".into());
         }
         fs::write(directory.join("shard.yml"), shard_file())
@@ -88,10 +100,34 @@ impl Shard {
     pub fn start_replica(&mut self, host: usize) -> Result<(), String> {
         // The previous process must have released its ports.
         self.killed.clear();
+        let path = self.file(host, "log");
+        let log = File::options().create(true).append(true).open(&path);
+        let mut command = match self.setup.program {
+            Program::Bare => self.bare_command(host),
+            Program::WithReader if host == LAST_HOST => self.library_command(host, "wan_reader"),
+            _ => self.library_command(host, "wan_replica"),
+        };
+        command.stderr(log.map_err(|error| format!("{}: {error}", path.display()))?);
+        self.replicas[host] = Some(Coprocess::spawn(PROCESSES[host], command)?);
+        Ok(())
+    }
+
+    fn file(&self, host: usize, extension: &str) -> PathBuf {
+        self.directory.join(format!("{}.{extension}", PROCESSES[host]))
+    }
+
+    fn bare_command(&self, host: usize) -> Command {
+        let mut command = self.network.command(host, self.programs.join("bare_replica"));
+        command.arg(self.file(host, "data"));
+        if host == 0 {
+            command.args((1..HOSTS).map(|follower| address(follower).to_string()));
+        }
+        command
+    }
+
+    fn library_command(&self, host: usize, program: &str) -> Command {
         let (name, setup) = (PROCESSES[host], self.setup);
-        let file = |extension: &str| self.directory.join(format!("{name}.{extension}"));
-        let log = File::options().create(true).append(true).open(file("log"));
-        let program = if setup.reader && host == LAST_HOST { "wan_reader" } else { "wan_replica" };
+        let file = |extension| self.file(host, extension);
         let mut command = self.network.command(host, self.programs.join(program));
         command
             .args([setup.logs, &setup.snapshot_mb.to_string(), "-f"])
@@ -99,20 +135,18 @@ impl Shard {
             .args(["-P", name])
             .env("MAKO_RAFT_CONTROL_PORT", STATUS_PORT.to_string())
             .env("MAKO_RAFT_CONTROL_SOCKET", "off")
-            .envs(setup.environment.iter().copied())
-            .stderr(log.map_err(|error| format!("{}: {error}", file("log").display()))?);
+            .envs(setup.environment.iter().copied());
         if setup.durable {
             command.arg("-r").arg(file("data"));
         }
-        if setup.compacts_early {
-            command.env("MAKO_RAFT_LOG_DISK_BYTES", "256MiB");
+        if setup.program == Program::Production {
+            command.env("WAN_PRODUCTION_HOST", "1");
         }
         if setup.tls {
             command.env("MAKO_RAFT_TLS_CA", self.directory.join("ca.pem"));
             command.env("MAKO_RAFT_TLS_CERT", file("pem")).env("MAKO_RAFT_TLS_KEY", file("key"));
         }
-        self.replicas[host] = Some(Coprocess::spawn(name, command)?);
-        Ok(())
+        command
     }
 
     /// Sends SIGKILL and returns at once.
@@ -128,20 +162,28 @@ impl Shard {
         (0..HOSTS).filter_map(|host| Some((host, self.replicas[host].as_ref()?.id()))).collect()
     }
 
-    /// Fails before the data directories fill the disk.
-    pub fn check_free_space(&self) -> Result<(), String> {
+    /// Fails before the data directories fill the disk, or if they cannot grow by `needed_mb`.
+    pub fn check_free_space(&self, needed_mb: f64) -> Result<(), String> {
         let disk = rustix::fs::statvfs(&self.directory)
             .map_err(|error| format!("{}: {error}", self.directory.display()))?;
-        if self.setup.durable && disk.f_bavail * disk.f_frsize < RESERVED_DISK_BYTES {
-            return Err("the disk is nearly full; choose another with --data, or lower MAKO_RAFT_LOG_DISK_BYTES".into());
+        let missing_mb =
+            needed_mb + RESERVED_DISK_MB - (disk.f_bavail * disk.f_frsize) as f64 / 1e6;
+        if self.setup.durable && missing_mb > 0.0 {
+            return Err(format!(
+                "the disk lacks at least {missing_mb:.0} MB for this run; choose another with --data, \
+                 or lower MAKO_RAFT_LOG_DISK_BYTES"
+            ));
         }
         Ok(())
     }
 
-    /// Whether every replica has compacted its Raft log on disk.
-    pub fn has_compacted(&self) -> bool {
-        let first_segment = |name| format!("{name}.data/group-0/segment-0000000001.log");
-        !PROCESSES.iter().any(|name| self.directory.join(first_segment(name)).exists())
+    pub fn snapshot_mb(&self) -> f64 {
+        self.setup.snapshot_mb.into()
+    }
+
+    /// The messages of each host, from its start.
+    pub fn messages(&self) -> Result<Vec<Messages>, String> {
+        (0..HOSTS).map(|host| Messages::open(&self.file(host, "log"))).collect()
     }
 
     /// Starts one TCP connection beside the link from host 0 to host 1.
@@ -162,8 +204,11 @@ impl Shard {
         self.running().into_iter().map(|(host, _)| self.ask(host, command)).collect()
     }
 
-    /// The replica's `/status`, or null if its release has no such page.
+    /// The replica's `/status`, or null if it has no such page.
     pub fn status(&self, host: usize) -> Result<Value, String> {
+        if self.setup.program == Program::Bare {
+            return Ok(Value::Null);
+        }
         let fetch = || -> io::Result<Value> {
             let mut stream = TcpStream::connect((address(host), STATUS_PORT))?;
             stream.set_read_timeout(Some(STATUS_TIMEOUT))?;
@@ -245,11 +290,12 @@ fn shard_file() -> String {
     )
 }
 
-/// Writes `ca.pem`, and `NAME.pem` and `NAME.key` for each process.
+/// Writes `ca.pem`, and `NAME.pem` and `NAME.key` for each process. The keys and signatures are of
+/// the kind that `mako-raft certs` makes.
 pub fn create_certificates(directory: &Path) -> Result<(), String> {
     let create = |name: &str, extra: &str| {
         let arguments = format!(
-            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 \
+            "req -x509 -sha256 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 \
              -subj /CN={name} -keyout {name}.key -out {name}.pem {extra}"
         );
         let mut command = process::command("openssl");
