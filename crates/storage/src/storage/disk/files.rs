@@ -136,7 +136,7 @@ pub enum OpenMode {
 /// Most pieces that one gathering write may have (IOV_MAX on Linux).
 const PIECES_MAX: usize = 1024;
 /// The space of a removed file is freed in steps of this size.
-const SHRINK_BYTES: u64 = 16 << 20;
+const SHRINK_BYTES: u64 = 4 << 20;
 
 /// The operating system's files.
 #[derive(Clone, Copy, Debug, Default)]
