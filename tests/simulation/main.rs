@@ -15,6 +15,7 @@ mod loaded_links;
 mod long_ways;
 mod old_members;
 mod overload;
+mod pacing;
 mod profiles;
 mod promises;
 mod recoveries;

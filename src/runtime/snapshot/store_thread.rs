@@ -7,13 +7,15 @@ use std::panic::{catch_unwind, AssertUnwindSafe};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle, Thread};
+use std::time::{Duration, Instant};
 
+use crate::ids::Time;
 use crate::runtime::threads::context::mark_own_thread;
 use crate::runtime::threads::failure::{panic_text, Failure};
 use crate::runtime::threads::sync::locked;
 use crate::storage::snapshot::SnapshotStore;
 use crate::sys::cancel;
-use crate::types::snapshot::{Draft, Job, SnapshotEvent, StoreTask};
+use crate::types::snapshot::{Draft, Job, SnapshotEvent, StoreTask, Throttle};
 
 use super::active_jobs::SHUTTING_DOWN;
 use super::load::Load;
@@ -104,11 +106,13 @@ impl StoreThread {
         while !self.is_stopping.load(Ordering::SeqCst) {
             let work = locked(&self.queue).pop_front();
             // The save goes first: the task may rely on the removal of a failed save's draft.
-            let has_advanced = worker.advance_save();
-            match work {
-                Some(work) => worker.perform(work),
-                None if has_advanced => {}
-                None => thread::park(),
+            let step = worker.advance_save();
+            match (work, step) {
+                (Some(work), _) => worker.perform(work),
+                (None, Step::Advanced) => {}
+                // A new pace, a cancellation and a shutdown all unpark the thread.
+                (None, Step::Throttled(wait)) => thread::park_timeout(wait),
+                (None, Step::Idle) => thread::park(),
             }
         }
         worker.close_save();
@@ -130,6 +134,15 @@ struct Worker<'a> {
 struct OpenSave {
     save: Arc<Save>,
     may_commit: bool,
+    throttle: Throttle,
+    began: Instant,
+}
+
+/// The result of an attempt to advance the save.
+enum Step {
+    Advanced,
+    Throttled(Duration),
+    Idle,
 }
 
 impl Worker<'_> {
@@ -148,6 +161,9 @@ impl Worker<'_> {
                 open.may_commit = true;
                 return;
             }
+            (StoreTask::Pace(job, pace), Some(open)) if open.save.job().id() == *job => {
+                open.throttle.set_pace(*pace);
+            }
             (StoreTask::Create(job, _), _) => self.last_draft = Some(*job),
             _ => {}
         }
@@ -164,31 +180,40 @@ impl Worker<'_> {
             Some(SnapshotEvent::Failed(_, reason)) => save.fail(&reason),
             _ => {
                 save.job().set_store_ready();
-                self.save = Some(OpenSave { save, may_commit: false });
+                let (throttle, began) = (Throttle::default(), Instant::now());
+                self.save = Some(OpenSave { save, may_commit: false, throttle, began });
             }
         }
     }
 
-    /// Returns false if there was nothing to do.
-    fn advance_save(&mut self) -> bool {
-        let Some(OpenSave { save, may_commit }) = &self.save else { return false };
-        let job = save.job();
+    fn advance_save(&mut self) -> Step {
+        let Some(OpenSave { save, may_commit, throttle, began }) = &mut self.save else {
+            return Step::Idle;
+        };
+        let (job, now) = (save.job(), Time(began.elapsed().as_micros() as u64));
+        let wait_us = throttle.wait_us(now);
         if job.check().is_err() {
             self.close_save();
-        } else if let Some((partition, piece)) = save.take_piece() {
-            if let Err(reason) = self.store.append(job.id(), partition, &piece) {
-                save.fail(&reason);
-            }
         } else if *may_commit && save.is_complete() {
             // From here on only the store decides the result.
             job.end("the snapshot is complete", None);
+            if let ms @ 1.. = throttle.waited_ms() {
+                self.inbox.push(SnapshotEvent::Delayed(job.id(), ms));
+            }
             let commit = StoreTask::Commit(job.id());
             self.save = None;
             self.run_task(commit);
+        } else if wait_us > 0 {
+            return Step::Throttled(Duration::from_micros(wait_us));
+        } else if let Some((partition, piece)) = save.take_piece() {
+            throttle.record_write(piece.len() as u64, now);
+            if let Err(reason) = self.store.append(job.id(), partition, &piece) {
+                save.fail(&reason);
+            }
         } else {
-            return false;
+            return Step::Idle;
         }
-        true
+        Step::Advanced
     }
 
     fn close_save(&mut self) {

@@ -13,7 +13,7 @@ use crate::storage::snapshot::SnapshotStore;
 use crate::types::lineage::Member;
 use crate::types::log_start::LogStart;
 use crate::types::snapshot::SnapshotEvent::{self, *};
-use crate::types::snapshot::{Draft, Job, Manifest, SaveMode, StoreTask};
+use crate::types::snapshot::{Draft, Job, Manifest, Pace, SaveMode, StoreTask};
 
 use super::*;
 
@@ -66,7 +66,7 @@ impl Fixture {
         loop {
             self.events.extend(self.executor.take_events());
             match self.events.pop_front() {
-                None | Some(Progress(..)) => std::thread::yield_now(),
+                None | Some(Progress(..) | Delayed(..)) => std::thread::yield_now(),
                 Some(event) => return event,
             }
             assert!(Instant::now() < deadline, "no event");
@@ -181,6 +181,35 @@ fn ending_a_save_releases_a_waiting_writer_while_the_store_is_busy() {
     }
     fixture.executor.run(StoreTask::End(Job(1), "invalidated".into()));
     assert_eq!(writing.join().unwrap(), Err("invalidated".into()));
+}
+
+#[test]
+fn urgency_or_a_cancellation_wakes_a_paced_write() {
+    let cancellation = (StoreTask::End(Job(2), "elected".into()), Err("elected".into()));
+    for (task, result) in [(StoreTask::Pace(Job(2), None), Ok(())), cancellation] {
+        let mut fixture = Fixture::in_memory();
+        fixture.store(Job(1), b"old");
+        let mut writer = fixture.begin_save(Job(2));
+        // An unpaced save would advance by one piece with each of these tasks.
+        let run_other_tasks = |fixture: &mut Fixture| {
+            for job in (3..20).map(Job) {
+                fixture.executor.run(StoreTask::Verify(job));
+                assert!(matches!(fixture.event(), Verified(..)));
+            }
+        };
+        fixture
+            .executor
+            .run(StoreTask::Pace(Job(2), Some(Pace { bytes_per_s: 1, is_scan: false })));
+        run_other_tasks(&mut fixture);
+        writer.give(vec![1; 5 << 20].into()).unwrap();
+        run_other_tasks(&mut fixture);
+        assert_eq!(fixture.jobs.save(Job(2)).unwrap().job().bytes(), 256 << 10);
+
+        let (sender, results) = mpsc::channel();
+        std::thread::spawn(move || sender.send(writer.write(&vec![1; 1 << 20])));
+        fixture.executor.run(task);
+        assert_eq!(results.recv_timeout(SOON), Ok(result));
+    }
 }
 
 #[test]

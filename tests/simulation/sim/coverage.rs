@@ -40,6 +40,7 @@ table! {
         Overflow "databases given up for held logs",
         LateStop "leaderships given up for held logs",
         Save "saves",
+        PacedWrite "paced writes of saves",
         Load "loads",
         Reload "loads over a host's own logs",
         Hash "digests",

@@ -251,8 +251,10 @@ pub struct Limits {
     pub reads_per_turn: u32,
     /// Committed entries handed out per pass, at least one: after a restart each pass reads so much from disk.
     pub committed_bytes: u64,
-    /// So much of a database travels in a second, at most.
+    /// The highest rate at which a snapshot is sent to one peer.
     pub state_bytes_per_s: u64,
+    /// The lowest rate to which a routine save or transfer is slowed. `None`: nothing is paced.
+    pub paced_bytes_per_s_min: Option<u64>,
     /// Once the log on disk is so much longer than the host's database there, another one is saved and the log is cut.
     pub log_disk_bytes: u64,
     /// A restart that could replay the Raft log loads the stored snapshot instead if that saves so many bytes. `None`: never.
@@ -312,6 +314,7 @@ impl Default for Limits {
             reads_per_turn: 2,
             committed_bytes: 2 << 20,
             state_bytes_per_s: 256 << 20,
+            paced_bytes_per_s_min: Some(16 << 20),
             log_disk_bytes: 4 << 30,
             restart_savings_bytes: Some(1 << 20),
             outbox_bytes: 1 << 20,

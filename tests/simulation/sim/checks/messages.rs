@@ -86,7 +86,7 @@ pub fn check(
         world.cx.shards[life.shard].log.sent(*lineage, message)?;
         check_raft_message(life, receiver, message)?;
     }
-    let Some(receiver) = receiver.filter(|it| it.software.max_level < Level::EPOCHS) else {
+    let Some(receiver) = receiver.filter(|it| it.software.max_level < Levels::OURS.max) else {
         return Ok(());
     };
     ensure(
@@ -146,6 +146,7 @@ fn is_understood(message: &PeerMessage, levels: Levels) -> bool {
         PeerMessage::Report(report) if report.health.is_some() => Level::EPOCHS,
         PeerMessage::Report(report) if report.credit.is_some() => Level::SNAPSHOTS,
         PeerMessage::Snapshot(_, message) => match **message {
+            SnapshotMessage::Advert(it) if it.leeway.is_some() => Level::LIGHT_CHECKPOINTS,
             SnapshotMessage::Advert(it) if it.candidate.is_some() || it.is_snapshot_speculative => {
                 Level::EPOCHS
             }

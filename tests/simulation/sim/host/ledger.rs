@@ -238,7 +238,8 @@ impl Ledger {
         {
             table.excused = table.state.then(replay.inverse());
         }
-        table.encode(cx.random.within(cx.plan.part_bytes / 2, cx.plan.part_bytes) as usize)
+        let least = cx.plan.part_bytes / if cx.plan.has_equal_parts { 1 } else { 2 };
+        table.encode(cx.random.within(least, cx.plan.part_bytes) as usize)
     }
 
     /// Its own `logs` are committed after the log of another incarnation in `last_foreign`.

@@ -145,6 +145,9 @@ table! {
         /// A restart loads its snapshot although it could replay the whole Raft log.
         RestartLoads "restart-loads" => often(600).rule(|it| only_if(it.has(Snapshots) && it.has(Disks)))
             .apply(|plan, _| plan.limits.restart_savings_bytes = Some(0)),
+        /// Routine saves and transfers are paced, and peers fetch in turn.
+        Pacing "pacing" => often(800).rule(|it| only_if(it.has(Snapshots) && it.has(Disks)))
+            .apply(|plan, random| plan.limits.paced_bytes_per_s_min = Some(random.scale(2 << 10, 256 << 10))),
         Compression "compression" => often(500),
         SmallBuffers "small-buffers" => often(500).rule(|it| only_if(!it.has(HeavyLoad)))
             .apply(|plan, random| {

@@ -163,6 +163,8 @@ pub struct Plan {
     pub load: Load,
     /// The largest part of a snapshot, for the hosts without a watermark.
     pub part_bytes: u64,
+    /// Every part has exactly that size, and takes exactly `table_us`.
+    pub has_equal_parts: bool,
     /// The share of transfers that go to another shard.
     pub cross_permille: u64,
     /// The shortest and the longest way of a message.
@@ -207,7 +209,11 @@ impl Plan {
             designated: Some(ProcessId(0)),
             preferred: None,
             timing: Timing::default(),
-            limits: Limits { restart_savings_bytes: None, ..Limits::default() },
+            limits: Limits {
+                restart_savings_bytes: None,
+                paced_bytes_per_s_min: None,
+                ..Limits::default()
+            },
             spill_bytes: AMPLE_BYTES as u64,
             without_spill: None,
             tail_bytes: None,
@@ -220,6 +226,7 @@ impl Plan {
                 fragment_bytes: 1_000,
             },
             part_bytes: 1_000,
+            has_equal_parts: false,
             cross_permille: 0,
             latency_us: (200, 300),
             datagram: Datagram::default(),

@@ -4,13 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use mako_raft::ids::{LogIndex, PartitionId, Slot};
+use mako_raft::ids::{LogIndex, PartitionId, Slot, Time};
 use mako_raft::replica::driver::Results;
 use mako_raft::replica::output::WorkItem;
 use mako_raft::replica::Replica;
 use mako_raft::storage::snapshot::{ReadError, SnapshotStore};
 use mako_raft::types::digest::Digest;
-use mako_raft::types::snapshot::{Job, SaveMode, SnapshotEvent, SnapshotId, StoreTask};
+use mako_raft::types::snapshot::{
+    Job, Pace, SaveMode, SnapshotEvent, SnapshotId, StoreTask, Throttle,
+};
 
 use crate::sim::checks::floor::{Floor, Use};
 use crate::sim::checks::{ensure, Checked, Violation};
@@ -22,6 +24,8 @@ use crate::sim::world::machine::Defects;
 use crate::sim::world::Context;
 
 const NO_OVERLAP: &str = "no replay, scan, digest or load overlaps execution";
+/// The real pieces of a save would be larger than a whole simulated database.
+const PIECES_PER_S: u64 = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
@@ -39,6 +43,9 @@ struct HostJob {
     /// `None` until the host has been called.
     finished_tables: Option<usize>,
     bytes: u64,
+    /// The rest of the last table of a paced save. The host waits until the throttle has passed it.
+    queued_bytes: u64,
+    throttle: Throttle,
     /// The parts as they were when a capture or a live scan began.
     at_start: Vec<Vec<u8>>,
     holds_workers: bool,
@@ -51,6 +58,20 @@ impl HostJob {
             Operation::Save { mode, .. } => Some(mode),
             _ => None,
         }
+    }
+
+    /// Passes on what the throttle allows, and returns whether that was anything.
+    fn drain_queue(&mut self, cx: &mut Context) -> bool {
+        let (now, before) = (Time(cx.now()), self.bytes);
+        while self.queued_bytes > 0 && self.throttle.wait_us(now) == 0 {
+            let pace = self.throttle.pace();
+            let piece = pace.map_or(u64::MAX, |it| it.bytes_per_s.div_ceil(PIECES_PER_S));
+            let piece = piece.min(self.queued_bytes);
+            self.throttle.record_write(piece, now);
+            (self.bytes, self.queued_bytes) = (self.bytes + piece, self.queued_bytes - piece);
+            cx.count_if(pace.is_some(), Count::PacedWrite);
+        }
+        self.bytes > before
     }
 
     fn uses_database(&self) -> bool {
@@ -296,11 +317,36 @@ impl Applier {
             operation,
             finished_tables: None,
             bytes: 0,
+            queued_bytes: 0,
+            throttle: Throttle::default(),
             at_start: Vec::new(),
             holds_workers: true,
             has_ended: false,
         };
         assert!(self.jobs.insert(job, new).is_none(), "{job:?} is used twice");
+    }
+
+    pub fn set_pace(&mut self, job: Job, pace: Option<Pace>, now: Time) -> Checked {
+        self.tasks.push_back(StoreTask::Pace(job, pace));
+        let Some(it) = self.jobs.get_mut(&job) else { return Ok(()) };
+        it.throttle.set_pace(pace);
+        if it.bytes == 0 {
+            // The store thread asks at once, so the work on the first table counts.
+            it.throttle.wait_us(now);
+        }
+        let is_right =
+            pace.is_none_or(|pace| !it.holds_workers && pace.is_scan == it.uses_database());
+        ensure(is_right, "pacing never stops delivery, and knows a live scan", || {
+            format!("{job:?}: {pace:?}")
+        })
+    }
+
+    pub fn has_paced_save(&self) -> bool {
+        self.jobs.values().any(|it| it.throttle.pace().is_some())
+    }
+
+    pub fn has_queued_bytes(&self, job: Job) -> bool {
+        self.jobs[&job].queued_bytes > 0
     }
 
     pub fn end_job(&mut self, job: Job) {
@@ -354,6 +400,11 @@ impl Applier {
         match it.finished_tables {
             _ if it.has_ended => {}
             Some(_) if it.mode().is_some() && defects.saves_hang => {}
+            Some(_) if it.queued_bytes > 0 => {
+                if it.drain_queue(cx) {
+                    results.snapshots.push(SnapshotEvent::Progress(job, it.bytes));
+                }
+            }
             None => {
                 self.begin(&mut it, host, cx)?;
                 results
@@ -368,7 +419,7 @@ impl Applier {
                 }
             }
         }
-        if it.has_ended || it.finished_tables == Some(self.workers.len()) {
+        if it.has_ended || it.finished_tables == Some(self.workers.len()) && it.queued_bytes == 0 {
             self.finish(job, &it, host, results, cx);
         } else {
             self.jobs.insert(job, it);
@@ -449,7 +500,8 @@ impl Applier {
         }
         match result {
             Ok(bytes) => {
-                it.bytes += bytes as u64;
+                it.queued_bytes = bytes as u64;
+                it.drain_queue(cx);
                 SnapshotEvent::Progress(job, it.bytes)
             }
             Err(ReadError::Damaged(why)) => SnapshotEvent::Damaged(job, why),
@@ -464,6 +516,9 @@ impl Applier {
             let result = if it.has_ended { Err("cancelled".into()) } else { Ok(digests) };
             results.digests = Some((digest_key(job), result));
             return;
+        }
+        if let ms @ 1.. = it.throttle.waited_ms() {
+            results.snapshots.push(SnapshotEvent::Delayed(job, ms));
         }
         if it.holds_workers {
             results.snapshots.push(SnapshotEvent::Returned(job));

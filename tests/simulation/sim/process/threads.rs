@@ -1,6 +1,6 @@
 //! The threads around the event loop. Each takes one step at a time, after a random delay.
 
-use mako_raft::ids::{PartitionId, Slot};
+use mako_raft::ids::{PartitionId, Slot, Time};
 use mako_raft::replica::driver::Results;
 use mako_raft::replica::notifier::{Call, Directive, Notifier};
 use mako_raft::replica::output::Event;
@@ -188,6 +188,9 @@ impl Threads {
             Event::Released { partition, bytes } => {
                 return self.intakes.account.released(position(partition), bytes);
             }
+            Event::Snapshot(SnapshotTask::Store(StoreTask::Pace(job, pace))) => {
+                return self.applier.set_pace(job, pace, Time(cx.now()));
+            }
             Event::Snapshot(SnapshotTask::Store(task)) => self.applier.push_task(task),
             Event::Snapshot(SnapshotTask::Save(job, draft)) => {
                 self.applier.push_task(StoreTask::Create(job, draft));
@@ -306,7 +309,10 @@ impl Threads {
                 _ if !cx.is_noisy && cx.plan.has(Feature::HeavyLoad) => (1, 100),
                 _ => (1, cx.plan.apply_us),
             },
-            Thread::Job(job) if self.applier.is_at_table(job) => (100, cx.plan.table_us),
+            Thread::Job(job) if self.applier.has_queued_bytes(job) => (1_000, 10_000),
+            Thread::Job(job) if self.applier.is_at_table(job) => {
+                (if cx.plan.has_equal_parts { cx.plan.table_us } else { 100 }, cx.plan.table_us)
+            }
             Thread::Job(_) => (1, 1_000),
         };
         cx.random.within(shortest_us, longest_us)

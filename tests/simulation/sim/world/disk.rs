@@ -53,6 +53,8 @@ impl Damage {
 /// A machine's disk, and the Raft log on it while a process runs.
 #[derive(Default)]
 pub struct Disk {
+    /// The size of new segments. `None` varies it.
+    pub segment_bytes: Option<u64>,
     files: SimulatedFiles,
     log: Option<DiskLog>,
     /// `raft.durability: os`: what was written counts, synced or not. It survives the process, not the machine.
@@ -153,7 +155,8 @@ impl Disk {
         random: &mut Random,
     ) -> Result<(Option<Recovered>, Box<dyn OlderEntries>), Violation> {
         self.os = os;
-        let options = self.options(random.scale(8 << 10, 64 << 10), tail_bytes);
+        let segment_bytes = self.segment_bytes.unwrap_or_else(|| random.scale(8 << 10, 64 << 10));
+        let options = self.options(segment_bytes, tail_bytes);
         let (recovered, log) =
             DiskLog::open(Path::new(DIRECTORY), options, Arc::new(self.files.clone())).or_else(
                 |error| {

@@ -44,6 +44,24 @@ pub struct Need {
     pub is_urgent: bool,
 }
 
+/// How much of a snapshot has been saved or transferred.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DraftProgress {
+    /// The bytes so far.
+    pub bytes: u64,
+    /// The size of the snapshot, or 0 until that is known.
+    pub total_bytes: u64,
+}
+
+/// A replica's consent to the pacing of saves and transfers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Leeway {
+    /// The time within which it should have its next snapshot, if it needs one.
+    pub ms: Option<u64>,
+    /// Its fetch in progress, for which its peers may wait.
+    pub fetch: Option<DraftProgress>,
+}
+
 /// A stored snapshot that waits for its adoption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
@@ -62,7 +80,7 @@ pub struct Advert {
     pub ability: SaveAbility,
     /// Its save in progress.
     pub saving: Option<SaveProgress>,
-    /// The duration of its last completed save.
+    /// The duration of its last completed save, without the delays of pacing.
     pub last_save_ms: u64,
     /// The snapshot that it can serve.
     pub snapshot: Option<SnapshotId>,
@@ -86,12 +104,24 @@ pub struct Advert {
     pub is_in_doubt: bool,
     /// To peers of level 8: its last save failed.
     pub has_failed_save: bool,
+    /// To peers of level 11. `None` if something waits for a snapshot, or its release cannot tell.
+    pub leeway: Option<Leeway>,
 }
 
 impl Advert {
+    /// The part that a peer below level 11 can decode.
+    pub fn below_level_11(self) -> Self {
+        Self { leeway: None, ..self }
+    }
+
     /// The part that a peer below level 8 can decode.
     pub fn below_level_8(self) -> Self {
-        Self { snapshot_confirmed: None, is_in_doubt: false, has_failed_save: false, ..self }
+        Self {
+            snapshot_confirmed: None,
+            is_in_doubt: false,
+            has_failed_save: false,
+            ..self.below_level_11()
+        }
     }
 
     /// Delivery is behind, because of a save, a load or the replay after them.
@@ -129,6 +159,7 @@ const ADVERT_WITH_MARKS: u8 = 6;
 const WITHDRAW: u8 = 7;
 const WITHDRAWN: u8 = 8;
 const ADVERT_OF_LEVEL_8: u8 = 9;
+const ADVERT_WITH_LEEWAY: u8 = 10;
 
 /// No log is this long, so arithmetic on a peer's index cannot overflow.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -136,11 +167,14 @@ const INDEX_MAX: u64 = u64::MAX / 2;
 impl SnapshotMessage {
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         match self {
+            Self::Advert(advert @ Advert { leeway: Some(leeway), .. }) => {
+                out.put_u8(ADVERT_WITH_LEEWAY);
+                put_advert_of_level_8(out, advert);
+                put_leeway(out, leeway);
+            }
             Self::Advert(advert) if *advert != advert.below_level_8() => {
                 out.put_u8(ADVERT_OF_LEVEL_8);
-                put_advert_with_marks(out, advert);
-                put_option(out, advert.snapshot_confirmed, put_index);
-                out.put_slice(&[advert.is_in_doubt, advert.has_failed_save].map(u8::from));
+                put_advert_of_level_8(out, advert);
             }
             Self::Advert(advert) if has_marks(advert) => {
                 out.put_u8(ADVERT_WITH_MARKS);
@@ -195,7 +229,14 @@ impl SnapshotMessage {
                 let advert = Some(advert_with_marks(rest)?).filter(has_marks);
                 Self::Advert(advert.ok_or("an advert with empty marks")?)
             }
-            ADVERT_OF_LEVEL_8 => Self::Advert(advert_of_level_8(rest)?),
+            ADVERT_OF_LEVEL_8 => {
+                let advert = Some(advert_of_level_8(rest)?).filter(|it| *it != it.below_level_8());
+                Self::Advert(advert.ok_or("an advert with empty marks")?)
+            }
+            ADVERT_WITH_LEEWAY => {
+                let earlier = advert_of_level_8(rest)?;
+                Self::Advert(Advert { leeway: Some(leeway(rest)?), ..earlier })
+            }
             SAVE => Self::Save(index(rest)?, ability(rest)?),
             FETCH => Self::Fetch(rest.u64()?, id(rest)?, rest.list(12, offset)?),
             MANIFEST => {
@@ -266,15 +307,34 @@ fn advert_with_marks(rest: &mut Reader) -> Result<Advert, Malformed> {
     Ok(Advert { candidate, is_snapshot_speculative: rest.flag()?, ..advert })
 }
 
+fn put_advert_of_level_8(out: &mut BytesMut, advert: &Advert) {
+    put_advert_with_marks(out, advert);
+    put_option(out, advert.snapshot_confirmed, put_index);
+    out.put_slice(&[advert.is_in_doubt, advert.has_failed_save].map(u8::from));
+}
+
 fn advert_of_level_8(rest: &mut Reader) -> Result<Advert, Malformed> {
     let earlier = advert_with_marks(rest)?;
-    let advert = Advert {
+    Ok(Advert {
         snapshot_confirmed: option(rest, index)?,
         is_in_doubt: rest.flag()?,
         has_failed_save: rest.flag()?,
         ..earlier
-    };
-    (advert != earlier).then_some(advert).ok_or("an advert with empty marks")
+    })
+}
+
+fn put_leeway(out: &mut BytesMut, leeway: &Leeway) {
+    put_option(out, leeway.ms, |out, ms| out.put_u64_le(ms));
+    put_option(out, leeway.fetch, |out, fetch| {
+        out.put_u64_le(fetch.bytes);
+        out.put_u64_le(fetch.total_bytes);
+    });
+}
+
+fn leeway(rest: &mut Reader) -> Result<Leeway, Malformed> {
+    let fetch =
+        |rest: &mut Reader| Ok(DraftProgress { bytes: rest.u64()?, total_bytes: rest.u64()? });
+    Ok(Leeway { ms: option(rest, Reader::u64)?, fetch: option(rest, fetch)? })
 }
 
 fn ability(rest: &mut Reader) -> Result<SaveAbility, Malformed> {

@@ -4,6 +4,7 @@
 //! - `epoch.rs`: which snapshots an adoption has superseded
 //! - `host.rs`: what the host declares, and the state of its database
 //! - `task.rs`: the work that the core requests, and the results that it gets back
+//! - `throttle.rs`: spaces the writes of a paced save
 //! - `message.rs`: what replicas tell each other about snapshots
 //! - `status.rs`: what an operator sees
 
@@ -15,16 +16,20 @@ mod status;
 mod task;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 pub use epoch::{Epoch, Provenance};
 pub use host::{
     DatabaseState, HostKind, HostProfile, OnStepDown, RefusalKind, SaveMode, TimestampLimits,
 };
 pub use manifest::{Manifest, Part, SnapshotId};
-pub use message::{Advert, Candidate, Need, SaveAbility, SaveProgress, SnapshotMessage};
+pub use message::{
+    Advert, Candidate, DraftProgress, Leeway, Need, SaveAbility, SaveProgress, SnapshotMessage,
+};
 pub use status::{
     Activity, Progress, RequestState, SnapshotCounters, SnapshotStatus, Stall, StoredSnapshot,
 };
 pub use task::{
     Draft, GapSpan, GapTask, Job, SnapshotEvent, SnapshotTask, Spill, SpillError, StoreTask,
 };
+pub use throttle::{Pace, Throttle};

@@ -9,7 +9,7 @@ use raft::eraftpb::Entry;
 use crate::types::ids::{LogIndex, PartitionId, Slot};
 use crate::types::log_start::LogStart;
 
-use super::{Manifest, SnapshotId};
+use super::{Manifest, Pace, SnapshotId};
 
 /// Numbers one save, load, transfer or verification. Never reused by a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +81,9 @@ pub enum StoreTask {
     Create(Job, Box<Draft>),
     /// Appends to a part of the draft. Answered with `Written`.
     Write(Job, PartitionId, Bytes),
+    /// A paced draft is synced in small steps, and a save also keeps to the rate. A draft begins with
+    /// `None`, which is full speed.
+    Pace(Job, Option<Pace>),
     /// Sets the draft's [`LogStart::complete_at`], which a live scan knows only at its end.
     CompleteAt(Job, LogIndex),
     /// Makes the draft durable and current. Ends with `Stored`. For a save, the runtime holds this
@@ -144,6 +147,8 @@ pub enum SnapshotEvent {
     GapEntries(Job, Vec<Entry>),
     /// The host has written or read this many bytes in total.
     Progress(Job, u64),
+    /// Pacing has delayed this save by so many milliseconds in all. Precedes `Stored`.
+    Delayed(Job, u64),
     /// No save or load callback of this job is running, and none will start.
     Returned(Job),
     /// The host has given back every writer of this save. Unless its save mode is `Blocking`, this

@@ -52,6 +52,10 @@ fn advert(random: &mut SmallRng) -> Advert {
         snapshot_confirmed: maybe(random, index),
         is_in_doubt: random.gen(),
         has_failed_save: random.gen(),
+        leeway: maybe(random, |r| super::Leeway {
+            ms: r.gen(),
+            fetch: maybe(r, |r| super::DraftProgress { bytes: r.gen(), total_bytes: r.gen() }),
+        }),
     }
 }
 

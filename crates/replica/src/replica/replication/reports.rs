@@ -148,6 +148,11 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
         {
             (advert.candidate, advert.is_snapshot_speculative) = (None, false);
         }
+        if let (SnapshotMessage::Advert(advert), false) =
+            (&mut **message, levels.is_some_and(|it| it.know(Level::LIGHT_CHECKPOINTS)))
+        {
+            *advert = advert.below_level_11();
+        }
     }
     match message {
         _ if levels.is_some_and(|it| it.know(Level::ORIGINS)) => {}

@@ -238,9 +238,15 @@ impl Replica {
             workers_are_idle: streams.is_idle(),
             is_stuck: self.is_stuck(),
             is_stuck_within_log: self.is_stuck() && !self.dispatcher.head().is_between_logs(),
+            is_host_lagging: self.own_progress.progress().delivery().is_lagging(),
+            is_checking: self.checks.is_active(),
             check: self.check_effects(),
             compacts_by_snapshot: self.compactor.follows_snapshots(policy),
             compaction_need: self.compactor.need(policy, entries_after),
+            checkpoint_progress: self
+                .compactor
+                .checkpoint_progress(policy, entries_after)
+                .filter(|_| self.config.levels.know(Level::LIGHT_CHECKPOINTS)),
             will_drop_entries: self.will_drop_entries(),
         }
     }

@@ -10,6 +10,7 @@ use crate::replica::output::Write;
 use super::compaction::Compaction;
 use super::context::View;
 use super::host_files::HostFiles;
+use super::pacing::WHOLE_INTERVAL;
 use super::policy::Policy;
 
 /// The log is kept for a member that has stopped until it is this many checkpoints behind.
@@ -181,6 +182,20 @@ impl Compactor {
         Some(write)
     }
 
+    /// How close the next checkpoint is. `None` if compaction cannot wait until then: its snapshot
+    /// is overdue, the disk is filling up, or the Raft log is damaged.
+    pub fn checkpoint_progress(&self, policy: Policy<'_>, entries_after: LogIndex) -> Option<u64> {
+        let distance = self.log_disk_bytes.max(policy.catalog.bytes()).max(1);
+        let growth = self.checkpoints.growth().min(distance);
+        let needed_bytes = distance - growth + policy.catalog.bytes() + self.reserve_bytes();
+        let is_pressing = self.need(policy, entries_after).is_some_and(|index| {
+            self.checkpoints.checkpoints_after(index) > 1
+                || self.free_bytes.is_some_and(|free| free < needed_bytes)
+                || self.is_log_damaged
+        });
+        (!is_pressing).then_some(growth.saturating_mul(WHOLE_INTERVAL) / distance)
+    }
+
     // Compaction.
 
     /// Neither a restart nor a snapshot needs the entries up to this index.
@@ -224,8 +239,11 @@ impl Compactor {
     }
 
     fn is_nearly_full(&self) -> bool {
-        let reserve = NEARLY_FULL_BYTES.max(self.log_disk_bytes / 2);
-        self.free_bytes.is_some_and(|free| free < reserve)
+        self.free_bytes.is_some_and(|free| free < self.reserve_bytes())
+    }
+
+    fn reserve_bytes(&self) -> u64 {
+        NEARLY_FULL_BYTES.max(self.log_disk_bytes / 2)
     }
 
     /// The log after `index` is much longer than compaction would normally leave it.

@@ -79,11 +79,17 @@ pub struct View {
     pub is_stuck: bool,
     /// The same, and the committed entries end within a fragmented log, where no save can begin.
     pub is_stuck_within_log: bool,
+    /// The host would need too long for its backlog, whether or not a save explains that.
+    pub is_host_lagging: bool,
+    /// A check is being prepared or is running.
+    pub is_checking: bool,
     pub check: CheckView,
     /// The log on disk is compacted up to snapshots, so the stored one must be kept.
     pub compacts_by_snapshot: bool,
     /// Compaction needs a snapshot with at least this index.
     pub compaction_need: Option<LogIndex>,
+    /// The millionths of the way from the last checkpoint to the next. `None` forbids pacing.
+    pub checkpoint_progress: Option<u64>,
     /// The log in memory is about to lose entries, so a replica may soon need a snapshot.
     pub will_drop_entries: bool,
 }

@@ -10,6 +10,7 @@
 //! - `sources.rs`: what the peers have advertised
 //! - `scheduler.rs`, `saver.rs`: which replica saves, and the save itself
 //! - `transfer/`: sending and fetching, including with peers of an earlier release
+//! - `pacing.rs`: how fast a routine snapshot is saved and sent, and which peer fetches first
 //! - `recovery.rs`: which snapshots may replace the database
 //! - `restart.rs`: whether a restart loads the stored snapshot, or replays the whole Raft log
 //! - `doubt.rs`: which may be passed on after a check has found a difference
@@ -50,6 +51,7 @@ mod coordinator;
 mod doubt;
 mod host_files;
 mod loader;
+mod pacing;
 mod policy;
 mod recovery;
 mod request;

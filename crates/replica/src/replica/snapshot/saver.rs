@@ -9,8 +9,8 @@ use crate::replica::milestone::Milestone;
 use crate::replica::output::{Severity, WorkItem};
 use crate::replica::timing::backoff::{Backoff, Cost};
 use crate::types::snapshot::{
-    Activity, Draft, Job, Progress, SaveMode, SaveProgress, SnapshotCounters, SnapshotTask,
-    StoreTask,
+    Activity, Draft, DraftProgress, Job, Progress, SaveMode, SaveProgress, SnapshotCounters,
+    SnapshotTask, StoreTask,
 };
 
 use super::context::{Action, Actions, View};
@@ -53,6 +53,8 @@ struct Save {
     stage: Stage,
     /// The host has done its part, and the draft waits for [`Actions::try_commit`].
     awaits_commit: bool,
+    /// The time that pacing has added.
+    delay_ms: u64,
 }
 
 /// The host's threads write a snapshot. They can outlast a cancelled save.
@@ -85,9 +87,13 @@ pub struct Saver {
     retry_at: Time,
     /// The reason of the last failure, until it is taken.
     failure: Option<String>,
+    /// The index of the last scan that was cancelled or has failed.
+    discarded_scan: Option<LogIndex>,
     completed: u64,
     failed: u64,
+    /// What the last save would have taken at full speed, and what pacing added to that.
     last_duration_ms: u64,
+    last_delay_ms: u64,
 }
 
 impl Saver {
@@ -188,6 +194,31 @@ impl Saver {
         basis.or(self.scan().map(|scan| scan.basis)) == Some(Basis::Paused)
     }
 
+    /// Neither delivery nor the host's workers wait for the save.
+    pub fn may_be_paced(&self) -> bool {
+        matches!(self.basis(), Some(Basis::Clean | Basis::Paused))
+            && !self.is_in_callbacks()
+            && !self.wants_pause()
+    }
+
+    /// The job, the index and the estimated progress of the running save.
+    pub fn estimate(&self) -> Option<(Job, LogIndex, DraftProgress)> {
+        let (job, draft, bytes) = self.running()?;
+        // Once it has outgrown the last snapshot, it is expected to grow as much again.
+        let total_bytes = bytes + bytes.abs_diff(draft.expected_bytes);
+        Some((job, draft.start.index, DraftProgress { bytes, total_bytes }))
+    }
+
+    pub fn discarded_scan(&self) -> Option<LogIndex> {
+        self.discarded_scan
+    }
+
+    pub fn set_delay(&mut self, ms: u64) {
+        if let Some(save) = &mut self.save {
+            save.delay_ms = ms;
+        }
+    }
+
     pub fn request(&mut self, index: LogIndex, basis: Basis, view: &View) {
         debug_assert!(self.is_idle());
         self.save = Some(Save {
@@ -195,6 +226,7 @@ impl Saver {
             since: view.now,
             stage: Stage::Pending(index),
             awaits_commit: false,
+            delay_ms: 0,
         });
     }
 
@@ -329,7 +361,8 @@ impl Saver {
     pub fn stored(&mut self, index: LogIndex, bytes: u64, view: &View, out: &mut Actions) {
         let Some(save) = self.save.take() else { return };
         let took_ms = view.ms_since(save.since);
-        (self.completed, self.last_duration_ms) = (self.completed + 1, took_ms.max(1));
+        self.last_duration_ms = took_ms.saturating_sub(save.delay_ms).max(1);
+        (self.completed, self.last_delay_ms) = (self.completed + 1, save.delay_ms);
         self.backoff.reset();
         out.info(format!("saved a snapshot at entry {index}: {bytes} bytes in {took_ms} ms"));
     }
@@ -337,7 +370,10 @@ impl Saver {
     /// Ends the save, if there is one, without counting a failure.
     pub fn cancel(&mut self, reason: &str, out: &mut Actions) {
         let Some(save) = self.save.take() else { return };
-        if let Stage::Running { job, .. } = save.stage {
+        if let Stage::Running { job, draft, .. } = save.stage {
+            if self.is_scanning() {
+                self.discarded_scan = Some(draft.start.index);
+            }
             out.end_job(job, reason);
         }
         self.failure = Some(reason.to_owned());
@@ -388,6 +424,6 @@ impl Saver {
 
     pub fn count(&self, counters: &mut SnapshotCounters) {
         (counters.saves, counters.failed_saves) = (self.completed, self.failed);
-        counters.last_save_ms = self.last_duration_ms;
+        counters.last_save_ms = self.last_duration_ms + self.last_delay_ms;
     }
 }

@@ -6,7 +6,8 @@ use crate::ids::{Level, Levels, LogIndex, ProcessId, Time};
 use crate::replica::host::PeerDatabases;
 use crate::replica::membership::peers::Peers;
 use crate::types::snapshot::{
-    Advert, DatabaseState, Epoch, SaveAbility, SaveProgress, SnapshotId, SnapshotMessage,
+    Advert, DatabaseState, DraftProgress, Epoch, Leeway, SaveAbility, SaveProgress, SnapshotId,
+    SnapshotMessage,
 };
 
 use super::context::{Actions, View};
@@ -84,6 +85,10 @@ fn without_progress(advert: &Advert) -> Advert {
         }),
         pin: advert.pin.map(|_| LogIndex(0)),
         backlog_after: advert.backlog_after.map(|_| LogIndex(0)),
+        leeway: advert.leeway.map(|leeway| Leeway {
+            ms: leeway.ms.map(|_| 0),
+            fetch: leeway.fetch.map(|_| DraftProgress::default()),
+        }),
         ..*advert
     }
 }

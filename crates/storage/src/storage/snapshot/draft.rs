@@ -16,6 +16,13 @@ use super::part::{PartWriter, PIECE_BYTES};
 const UNSYNCED_BYTES: u64 = 24 << 20;
 const PART_SYNC_BYTES_MIN: u64 = 256 << 10;
 const PART_SYNC_BYTES_MAX: u64 = 8 << 20;
+/// Smaller syncs cost throughput, but delay those of the Raft log much less.
+const PACED_SYNC_BYTES_MAX: u64 = 1 << 20;
+
+fn sync_bytes(parts: usize, is_paced: bool) -> u64 {
+    let most = if is_paced { PACED_SYNC_BYTES_MAX } else { PART_SYNC_BYTES_MAX };
+    (UNSYNCED_BYTES / parts.max(1) as u64).clamp(PART_SYNC_BYTES_MIN, most)
+}
 
 pub(super) struct DraftWriter {
     draft: Draft,
@@ -27,11 +34,18 @@ pub(super) struct DraftWriter {
 
 impl DraftWriter {
     pub fn new(draft: Draft, files: PartFiles) -> Self {
-        let share = UNSYNCED_BYTES / files.len().max(1) as u64;
-        let sync_bytes = share.clamp(PART_SYNC_BYTES_MIN, PART_SYNC_BYTES_MAX);
+        let sync_bytes = sync_bytes(files.len(), false);
         let writer = |file| Mutex::new(Ok(PartWriter::new(file, sync_bytes)));
         let parts = files.into_iter().map(|(partition, file)| (partition, writer(file))).collect();
         Self { complete_at: draft.start.complete_at.into(), draft, parts, bytes: AtomicU64::new(0) }
+    }
+
+    pub fn set_paced(&self, is_paced: bool) {
+        for part in self.parts.values() {
+            if let Ok(writer) = &mut *part.lock() {
+                writer.set_sync_bytes(sync_bytes(self.parts.len(), is_paced));
+            }
+        }
     }
 
     pub fn set_complete_at(&self, index: LogIndex) {

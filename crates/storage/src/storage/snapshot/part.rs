@@ -98,6 +98,10 @@ impl PartWriter {
         Self { file, sync_bytes, offset: 0, synced: 0, length: 0, checksum: Xxh3::new() }
     }
 
+    pub fn set_sync_bytes(&mut self, bytes: u64) {
+        self.sync_bytes = bytes;
+    }
+
     pub fn length(&self) -> u64 {
         self.length
     }

@@ -129,6 +129,10 @@ impl SnapshotStore {
             StoreTask::Write(job, partition, bytes) => self.run_on_draft(job, || {
                 Ok(SnapshotEvent::Written(job, partition, self.write(job, partition, &bytes)?))
             }),
+            StoreTask::Pace(job, pace) => {
+                self.writer(job).ok()?.set_paced(pace.is_some());
+                None
+            }
             StoreTask::CompleteAt(job, index) => {
                 self.writer(job).ok()?.set_complete_at(index);
                 None

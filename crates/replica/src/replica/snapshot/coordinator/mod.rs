@@ -24,6 +24,7 @@ use super::candidate::CandidateHold;
 use super::catalog::Catalog;
 use super::context::{Action, Actions, View};
 use super::loader::Loader;
+use super::pacing::Pacer;
 use super::policy::Policy;
 use super::recovery::Recovery;
 use super::request::Request;
@@ -45,6 +46,7 @@ pub struct Snapshots {
     level2: Level2Peers,
     scheduler: Scheduler,
     saver: Saver,
+    pacer: Pacer,
     sender: Sender,
     receiver: Receiver,
     recovery: Recovery,
@@ -75,6 +77,7 @@ impl Snapshots {
             level2: Level2Peers::default(),
             scheduler: Scheduler::new(timing, is_alone),
             saver: Saver::new(timing.pause_timeout_ms),
+            pacer: Pacer::new(limits),
             sender: Sender::new(limits.state_bytes_per_s),
             receiver: Receiver::default(),
             recovery: Recovery::default(),
@@ -104,6 +107,7 @@ impl Snapshots {
             pause: host.pause(),
             saver: &self.saver,
             scheduler: &self.scheduler,
+            pacer: &self.pacer,
             sender: &self.sender,
             receiver: &self.receiver,
             recovery: &self.recovery,
@@ -114,6 +118,7 @@ impl Snapshots {
             hold: &self.hold,
             request: &self.request,
             is_last_database: self.is_last_database,
+            has_successor: self.successor.is_some(),
         }
     }
 
@@ -196,6 +201,7 @@ impl Snapshots {
             Data(job, part, offset, bytes) => self.sender.data(job, part, offset, bytes, out),
             Progress(job, bytes) if self.saver.owns(job) => self.saver.set_progress(bytes, view),
             Progress(job, bytes) if self.loader.owns(job) => self.loader.set_progress(bytes),
+            Delayed(job, ms) if self.saver.owns(job) => self.saver.set_delay(ms),
             GapStored(job, span) => self.backfill.stored(job, span, view),
             GapEntries(job, entries) => self.backfill.entries_read(job, entries, out),
             Returned(job) => {
@@ -210,7 +216,7 @@ impl Snapshots {
                 self.job_failed(job, &reason, view);
             }
             Failed(job, reason) => self.job_failed(job, &reason, view),
-            Verified(..) | Written(..) | Progress(..) => {}
+            Verified(..) | Written(..) | Progress(..) | Delayed(..) => {}
         }
     }
 

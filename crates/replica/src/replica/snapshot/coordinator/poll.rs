@@ -14,8 +14,9 @@ use crate::replica::snapshot::scheduler::Shard;
 use crate::replica::snapshot::sources::{can_save, can_save_reliably};
 use crate::replica::snapshot::status;
 use crate::replica::snapshot::transfer::entry_fetcher::EntryFetcher;
+use crate::replica::snapshot::transfer::receiver::Wanted;
 use crate::replica::timing::backoff::Cost;
-use crate::types::snapshot::{Need, SaveAbility, SnapshotMessage};
+use crate::types::snapshot::{Need, Pace, SaveAbility, SnapshotMessage};
 
 use super::Snapshots;
 
@@ -30,6 +31,7 @@ impl Snapshots {
     pub fn poll(&mut self, host: &mut Host, view: &View) {
         self.update_last_database(host, view);
         self.poll_restart(host, view);
+        self.pacer.poll(self.policy(host).leeway(view), &self.sources, view);
         if view.is_retired {
             self.retire();
         } else if host.has_snapshots() {
@@ -45,7 +47,26 @@ impl Snapshots {
         }
         self.successor.take_if(|_| !view.is_leader() || view.is_retired);
         self.level2.poll((&self.saver, &self.catalog), &mut self.sender, view, &mut self.out);
+        self.set_paces(view);
         self.sender.poll(view, &mut self.out);
+    }
+
+    fn set_paces(&mut self, view: &View) {
+        let rate =
+            |writer, index, progress| self.pacer.rate(writer, index, progress, &self.sources);
+        // A peer without an advert may be waiting for its database.
+        self.sender.set_paces(|to, index, sent| self.sources.get(to).and(rate(to, index, sent)));
+        let (job, rate) = if let Some((job, index, saved)) = self.saver.estimate() {
+            (job, rate(view.me, index, saved).filter(|_| self.saver.may_be_paced()))
+        } else if let Some(((job, index), fetched)) =
+            self.receiver.draft().zip(self.receiver.advert())
+        {
+            (job, rate(view.me, index, fetched))
+        } else {
+            return;
+        };
+        let pace = rate.map(|bytes_per_s| Pace { bytes_per_s, is_scan: self.saver.is_scanning() });
+        self.pacer.pace_draft(job, pace, &mut self.out);
     }
 
     /// Tells the peers what has changed. The view must reflect the actions of the last poll.
@@ -227,7 +248,14 @@ impl Snapshots {
 
     fn poll_fetch(&mut self, host: &Host, view: &View) {
         self.receiver.poll(view, &mut self.out);
-        if let Some((from, wanted)) = self.policy(host).next_fetch(view) {
+        let next = self.policy(host).next_fetch(view);
+        let index = next.and_then(|(_, wanted)| match wanted {
+            // An interrupted draft would expire while it waits.
+            Wanted::Stored(id) if !self.receiver.has_data() => Some(id.index),
+            _ => None,
+        });
+        let awaits_turn = self.pacer.awaits_turn(index, &self.sources, view);
+        if let Some((from, wanted)) = next.filter(|_| !awaits_turn) {
             self.receiver.fetch(from, wanted, view, &mut self.out);
         }
     }

@@ -3,10 +3,12 @@
 //! - `saving.rs`: whether this replica can save, and when it does
 //! - `loading.rs`: which snapshot it fetches and loads
 //! - `rebuilding.rs`: keeps a source from which a lost replica can be rebuilt
+//! - `urgency.rs`: whether snapshots may be paced
 
 mod loading;
 mod rebuilding;
 mod saving;
+mod urgency;
 
 use crate::ids::{LogIndex, ProcessId};
 use crate::replica::host::{Claims, Database, Pause};
@@ -19,6 +21,7 @@ use super::catalog::Catalog;
 use super::context::View;
 use super::doubt::Doubt;
 use super::loader::Loader;
+use super::pacing::Pacer;
 use super::recovery::Recovery;
 use super::request::Request;
 use super::restart::Restart;
@@ -42,6 +45,7 @@ pub struct Policy<'a> {
     pub pause: &'a Pause,
     pub saver: &'a Saver,
     pub scheduler: &'a Scheduler,
+    pub pacer: &'a Pacer,
     pub sender: &'a Sender,
     pub receiver: &'a Receiver,
     pub recovery: &'a Recovery,
@@ -53,6 +57,8 @@ pub struct Policy<'a> {
     pub request: &'a Request,
     /// The result of [`Policy::must_save_first`] at the last poll.
     pub is_last_database: bool,
+    /// A leadership transfer is being prepared.
+    pub has_successor: bool,
 }
 
 fn lowest<const N: usize>(indexes: [Option<LogIndex>; N]) -> Option<LogIndex> {
@@ -106,6 +112,7 @@ impl Policy<'_> {
             snapshot_confirmed: offered.and_then(|it| Some(it.manifest.start.origin?.confirmed)),
             is_in_doubt: self.doubt().has_database_in_doubt(),
             has_failed_save: self.saver.has_failed(),
+            leeway: self.leeway(view),
             entries_after: gap_after.into_iter().fold(view.entries_after, Ord::min),
             need: self.need(view),
             pin: needed_after.filter(|&index| index < view.entries_after && !view.is_stuck),

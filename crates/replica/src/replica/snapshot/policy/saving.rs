@@ -87,14 +87,17 @@ impl Policy<'_> {
     /// Some replica needs a snapshot, and no save has begun for it yet.
     pub fn is_save_due(&self, view: &View) -> bool {
         let is_saving = !self.saver.is_idle() || self.sources.any(|its| its.saving.is_some());
-        let newest = self.sources.snapshots().map(|id| id.index).max().max(self.catalog.index());
-        let is_unmet = |need: Option<Need>| need.is_some_and(|it| Some(it.index) > newest);
         let can_try = |its: &Advert| its.ability != SaveAbility::Unable && !its.has_failed_save;
         !is_saving
             && self.sources.any(can_try)
-            && (self.needs_trial_save(view)
-                || is_unmet(self.need(view))
-                || self.sources.any(|its| is_unmet(its.need)))
+            && (self.needs_trial_save(view) || self.has_unmet_need(view))
+    }
+
+    /// Some replica needs a newer snapshot than any that exists.
+    pub(super) fn has_unmet_need(&self, view: &View) -> bool {
+        let newest = self.sources.snapshots().map(|id| id.index).max().max(self.catalog.index());
+        let is_unmet = |need: Option<Need>| need.is_some_and(|it| Some(it.index) > newest);
+        is_unmet(self.need(view)) || self.sources.any(|its| is_unmet(its.need))
     }
 
     /// Some connected replica, possibly this one, is saving or may be able to.

@@ -157,7 +157,7 @@ fn frequent_polls_at_the_rate_limit_do_not_produce_tiny_pieces() {
     sender.start((FIRST, 1), &snapshot(1 << 30), &BTreeMap::new(), &at(0), &mut out);
     drain(&mut out);
     (1..=1_000).for_each(|ms| sender.poll(&at(ms), &mut out));
-    assert_eq!(drain(&mut out).len(), 20);
+    assert_eq!(drain(&mut out).len(), 22);
 }
 
 #[test]

@@ -66,6 +66,10 @@ impl Level2Peers {
         view.ms_since(first)
     }
 
+    pub fn has_requests(&self) -> bool {
+        !self.asks.is_empty()
+    }
+
     pub fn withdraw(&mut self, from: ProcessId, number: u64) {
         self.asks.retain(|&process, ask| (process, ask.number) != (from, number));
     }

@@ -9,8 +9,8 @@ use crate::ids::{LogIndex, PartitionId, ProcessId, Time};
 use crate::replica::message::StateMessage;
 use crate::replica::timing::backoff::{Backoff, Cost};
 use crate::types::snapshot::{
-    Activity, Draft, Job, Manifest, Progress, SnapshotCounters, SnapshotId, SnapshotMessage,
-    StoreTask,
+    Activity, Draft, DraftProgress, Job, Manifest, Progress, SnapshotCounters, SnapshotId,
+    SnapshotMessage, StoreTask,
 };
 
 use super::sender::WINDOW_BYTES_MAX;
@@ -404,6 +404,19 @@ impl Receiver {
         if let Some(Transfer { from, number, .. }) = self.transfer.take() {
             out.send_step(from, number, StateMessage::Over(failure.map(str::to_owned)));
         }
+    }
+
+    /// The job and the index of the draft.
+    pub fn draft(&self) -> Option<(Job, LogIndex)> {
+        self.download.as_ref().map(|download| (download.job, download.draft.start.index))
+    }
+
+    pub fn advert(&self) -> Option<DraftProgress> {
+        let progress = self.download.as_ref().map(|download| DraftProgress {
+            bytes: download.received(),
+            total_bytes: download.draft.expected_bytes,
+        });
+        self.is_receiving().then(|| progress.unwrap_or_default())
     }
 
     pub fn progress(&self, view: &View) -> Option<Progress> {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::ids::{PartitionId, ProcessId, Time};
+use crate::ids::{LogIndex, PartitionId, ProcessId, Time};
 use crate::replica::message::StateMessage;
-use crate::types::snapshot::{Activity, Job, Progress, StoreTask};
+use crate::types::snapshot::{Activity, DraftProgress, Job, Progress, StoreTask};
 
 use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::context::{Actions, View};
@@ -18,11 +18,16 @@ pub const LEVEL_2_WINDOW_BYTES: u64 = 4 << 20;
 pub const WINDOW_BYTES_MAX: u64 = 40 << 20;
 const PART_WINDOW_BYTES_MIN: u64 = 16 << 10;
 const PIECE_BYTES: u64 = 256 << 10;
-/// After an idle period, the rate limit allows a burst of this duration.
+/// A transfer starts with a burst of this duration.
 const BURST_US: u64 = 100_000;
 /// A running transfer may make up for this much time in which it stayed below the rate limit.
 /// That covers TCP's slow start between regions.
 const CATCH_UP_US: u64 = 2_000_000;
+/// A paced transfer makes up for no more than a late tick.
+const PACED_CATCH_UP_US: u64 = 25_000;
+/// It doubles its rate in each of its first round trips, as TCP does. Otherwise a queue would form,
+/// and arrive as a burst.
+pub const RAMP_ROUND_TRIPS: u64 = 8;
 /// A receiver that acknowledges nothing for this long no longer keeps the snapshot open.
 const IDLE_MS_MAX: u64 = 120_000;
 
@@ -45,23 +50,28 @@ struct Upload {
     /// The limit for unacknowledged bytes. Each unfinished part has its own share, because a
     /// receiver of level 2 passes the parts to host callbacks that may wait for each other.
     window: u64,
+    index: LogIndex,
     total_bytes: u64,
+    /// The rate of a routine transfer.
+    pace: Option<u64>,
+    /// The bytes that the rate allows now.
+    budget: u64,
+    refilled: Time,
     since: Time,
     heard: Time,
 }
 
-/// At most one transfer to each peer, under a common rate limit.
+/// At most one transfer to each peer. Each has its own rate limit, so that the time to distribute a
+/// snapshot does not grow with the number of peers.
 #[derive(Debug)]
 pub struct Sender {
     bytes_per_s: u64,
-    budget: u64,
-    refilled: Time,
     uploads: BTreeMap<ProcessId, Upload>,
 }
 
 impl Sender {
     pub fn new(bytes_per_s: u64) -> Self {
-        Self { bytes_per_s, budget: 0, refilled: Time(0), uploads: BTreeMap::new() }
+        Self { bytes_per_s, uploads: BTreeMap::new() }
     }
 
     pub fn is_idle(&self) -> bool {
@@ -78,10 +88,6 @@ impl Sender {
         out: &mut Actions,
     ) {
         self.stop(to, out);
-        if self.is_idle() {
-            self.refill(view.now);
-            self.budget = self.budget.min(self.earned_in(BURST_US));
-        }
         let flows = stored.manifest.parts.iter().map(|part| {
             let at = offsets.get(&part.partition).map_or(0, |&at| at.min(part.length));
             (
@@ -93,7 +99,19 @@ impl Sender {
         out.store(StoreTask::Open(job, stored.id));
         out.info(format!("sending the snapshot at entry {} to {to}", stored.id.index));
         let (window, since) = (LEVEL_2_WINDOW_BYTES, view.now);
-        let upload = Upload { number, job, flows, window, total_bytes, since, heard: since };
+        let upload = Upload {
+            number,
+            job,
+            flows,
+            window,
+            index: stored.id.index,
+            total_bytes,
+            pace: None,
+            budget: earned(self.bytes_per_s, BURST_US),
+            refilled: since,
+            since,
+            heard: since,
+        };
         self.uploads.insert(to, upload);
     }
 
@@ -104,17 +122,22 @@ impl Sender {
         }
     }
 
+    /// Sets the rate of each transfer. `None` is full speed.
+    pub fn set_paces(&mut self, pace: impl Fn(ProcessId, LogIndex, DraftProgress) -> Option<u64>) {
+        for (&to, upload) in &mut self.uploads {
+            let progress = DraftProgress { bytes: upload.sent(), total_bytes: upload.total_bytes };
+            upload.pace = pace(to, upload.index, progress);
+        }
+    }
+
     /// Ends complete parts, and reads as much as the windows and the rate limit allow.
     pub fn poll(&mut self, view: &View, out: &mut Actions) {
-        self.refill(view.now);
-        let uploads = self.uploads.len().max(1) as u64;
-        let share = self.budget / uploads;
-        let piece_bytes = (self.earned_in(BURST_US) / uploads / 2).clamp(1, PIECE_BYTES);
         self.uploads.retain(|&to, upload| {
             upload.end_complete_parts(to, out);
             let is_over = upload.flows.is_empty() || view.ms_since(upload.heard) >= IDLE_MS_MAX;
             if !is_over {
-                self.budget -= upload.read(share, piece_bytes, out);
+                let piece_bytes = upload.refill(self.bytes_per_s, view);
+                upload.read(piece_bytes, out);
             } else if upload.flows.is_empty() {
                 out.end_job(upload.job, "the transfer is complete");
             } else {
@@ -122,18 +145,6 @@ impl Sender {
             }
             !is_over
         });
-    }
-
-    fn earned_in(&self, us: u64) -> u64 {
-        self.bytes_per_s.saturating_mul(us) / 1_000_000
-    }
-
-    fn refill(&mut self, now: Time) {
-        let earned = self.earned_in(now.0.saturating_sub(self.refilled.0).min(BURST_US));
-        if earned > 0 {
-            (self.budget, self.refilled) =
-                ((self.budget + earned).min(self.earned_in(CATCH_UP_US)), now);
-        }
     }
 
     pub fn receiver_of(&self, job: Job) -> Option<ProcessId> {
@@ -174,20 +185,43 @@ impl Sender {
     }
 
     pub fn progress<'a>(&'a self, view: &'a View) -> impl Iterator<Item = Progress> + 'a {
-        self.uploads.iter().map(|(&process, upload)| {
-            let unsent: u64 = upload.flows.values().map(|flow| flow.length - flow.sent).sum();
-            Progress {
-                activity: Activity::Sending,
-                process,
-                bytes: upload.total_bytes - unsent,
-                total_bytes: Some(upload.total_bytes),
-                elapsed_ms: view.ms_since(upload.since),
-            }
+        self.uploads.iter().map(|(&process, upload)| Progress {
+            activity: Activity::Sending,
+            process,
+            bytes: upload.sent(),
+            total_bytes: Some(upload.total_bytes),
+            elapsed_ms: view.ms_since(upload.since),
         })
     }
 }
 
+fn earned(bytes_per_s: u64, us: u64) -> u64 {
+    bytes_per_s.saturating_mul(us) / 1_000_000
+}
+
 impl Upload {
+    fn sent(&self) -> u64 {
+        self.total_bytes - self.flows.values().map(|flow| flow.length - flow.sent).sum::<u64>()
+    }
+
+    /// Adds to the budget, and returns the size of a piece at the present rate.
+    fn refill(&mut self, bytes_per_s_max: u64, view: &View) -> u64 {
+        let mut rate = self.pace.map_or(bytes_per_s_max, |pace| pace.min(bytes_per_s_max));
+        let piece_bytes = (earned(rate, BURST_US) / 2).clamp(1, PIECE_BYTES);
+        let mut budget_max = earned(rate, CATCH_UP_US);
+        if self.pace.is_some() {
+            let round_trips = view.ms_since(self.since) / view.round_trip_ms.max(1);
+            rate >>= RAMP_ROUND_TRIPS.saturating_sub(round_trips);
+            budget_max = piece_bytes + earned(rate, PACED_CATCH_UP_US);
+        }
+        let more = earned(rate, view.now.0.saturating_sub(self.refilled.0).min(BURST_US));
+        if more > 0 {
+            self.refilled = view.now;
+        }
+        self.budget = (self.budget + more).min(budget_max);
+        piece_bytes
+    }
+
     fn end_complete_parts(&mut self, to: ProcessId, out: &mut Actions) {
         self.flows.retain(|&partition, flow| {
             if flow.sent == flow.length {
@@ -197,24 +231,22 @@ impl Upload {
         });
     }
 
-    /// Requests at most `budget` bytes from the store, and returns how many. Only whole pieces
+    /// Requests as much from the store as the budget and the window allow. Only whole pieces
     /// are read: using up every few bytes of budget or window would flood the link with tiny ones.
-    fn read(&mut self, budget: u64, piece_bytes: u64, out: &mut Actions) -> u64 {
+    fn read(&mut self, piece_bytes: u64, out: &mut Actions) {
         let window = (self.window / self.flows.len() as u64).max(PART_WINDOW_BYTES_MIN);
-        let mut left = budget;
         for (&partition, flow) in &mut self.flows {
             while flow.requested < flow.length {
                 let (job, offset) = (self.job, flow.requested);
                 let length = (flow.length - offset).min(piece_bytes).min(window);
-                if length > left || offset + length > flow.acknowledged + window {
+                if length > self.budget || offset + length > flow.acknowledged + window {
                     break;
                 }
                 out.store(StoreTask::Read { job, partition, offset, length: length as usize });
                 flow.requested += length;
-                left -= length;
+                self.budget -= length;
             }
         }
-        budget - left
     }
 
     fn refuse(&self, to: ProcessId, reason: &str, out: &mut Actions) {

@@ -146,3 +146,15 @@ fn an_interrupted_verification_reports_no_damage() {
         assert!(matches!(verify(store), Err(ReadError::Failed(_))));
     });
 }
+
+#[test]
+fn a_draft_is_synced_in_small_steps_only_while_it_is_paced() {
+    let (files, store) = empty_store();
+    store.run(StoreTask::Create(SAVE, draft(5, 1)));
+    for pace in [Some(crate::types::snapshot::Pace { bytes_per_s: 1, is_scan: false }), None] {
+        store.run(StoreTask::Pace(SAVE, pace));
+        let before = files.forgotten_bytes();
+        store.append(SAVE, P0, &vec![1; 1 << 20]).unwrap();
+        assert_eq!(files.forgotten_bytes() > before, pace.is_some());
+    }
+}
