@@ -26,11 +26,9 @@ impl Memory {
         }
     }
 
-    /// Frees the slabs that are not needed.
+    /// Freeing a slab takes milliseconds, so another thread does it.
     pub(super) fn trim(&self) {
-        for slabs in self.prefaulter.pools() {
-            slabs.trim();
-        }
+        self.prefaulter.request_trim();
     }
 }
 

@@ -1,4 +1,4 @@
-//! Takes the page faults of a growing log on a thread of its own.
+//! Takes the page faults of a growing log on a thread of its own, which also returns unused memory.
 //!
 //! Fresh memory costs up to a second of CPU time per gigabyte. At Mako's rates the event loop
 //! cannot pay that and keep up with its sockets.
@@ -21,6 +21,7 @@ struct State {
     pools: Vec<Weak<Slabs>>,
     idle_bytes_max: Option<usize>,
     has_work: bool,
+    is_trim_due: bool,
     is_stopped: bool,
 }
 
@@ -32,6 +33,12 @@ impl Prefaulter {
     pub(super) fn wake(&self) {
         self.state.lock().has_work = true;
         self.changed.notify_one();
+    }
+
+    /// Has the thread return memory that is no longer used. Call it about once a second.
+    pub fn request_trim(&self) {
+        self.state.lock().is_trim_due = true;
+        self.wake();
     }
 
     /// Limits the empty slabs of each pool, and the size of the slabs of pools that are made later.
@@ -51,8 +58,18 @@ impl Prefaulter {
     /// The body of the thread. It returns after [`Self::stop`].
     pub fn run(&self) {
         while self.wait_for_work() {
-            // One slab each, so that the pools take turns.
-            if self.pools().iter().filter(|slabs| slabs.extend_reserve()).count() > 0 {
+            self.work();
+        }
+    }
+
+    pub(super) fn work(&self) {
+        let is_trim_due = std::mem::take(&mut self.state.lock().is_trim_due);
+        // One slab each, so that the pools take turns.
+        for slabs in self.pools() {
+            if is_trim_due {
+                slabs.trim();
+            }
+            if slabs.extend_reserve() {
                 self.wake();
             }
         }

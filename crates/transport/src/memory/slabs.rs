@@ -17,6 +17,8 @@ use crate::sys::pages::{self, FaultMode};
 
 /// The limit of the reserve. It lasts 50 ms at Mako's highest rate.
 const RESERVE_BYTES: usize = 32 << 20;
+/// One trim returns at most this much, because a burst may follow, and new pages are expensive.
+const RETURNED_BYTES_MAX: usize = 32 << 20;
 /// A small share of the memory does not reduce a slab below these.
 const SLAB_BYTES_MIN: usize = 256 << 10;
 const PIECES_PER_SLAB_MIN: usize = 4;
@@ -148,10 +150,11 @@ impl Slabs {
         drop(former);
     }
 
-    /// Frees the slabs that are not needed at the present rate. Call it about once a second.
-    pub fn trim(&self) {
+    /// Frees some of the slabs that the rate since the last call did not need, and all that exceed
+    /// the share of the memory.
+    pub(super) fn trim(&self) {
         let mut shelf = self.shelf.lock();
-        let wanted = std::mem::take(&mut shelf.wanted).min(self.idle_max().max(1));
+        let wanted = std::mem::take(&mut shelf.wanted);
         shelf.grown_before = std::mem::take(&mut shelf.grown);
         shelf.collect(self.slab_bytes, usize::MAX);
         let mut surplus = VecDeque::new();
@@ -161,7 +164,11 @@ impl Slabs {
         } else {
             surplus.append(&mut shelf.reserve);
         }
-        let unwanted = shelf.free.len().saturating_sub(wanted);
+        let free = shelf.free.len();
+        let unwanted = free
+            .saturating_sub(wanted)
+            .min(RETURNED_BYTES_MAX.div_ceil(self.slab_bytes))
+            .max(free.saturating_sub(self.idle_max().max(1)));
         surplus.extend(shelf.free.drain(..unwanted));
         drop(shelf);
         drop(surplus);
@@ -277,6 +284,22 @@ mod tests {
         drop(again);
         slabs.trim();
         assert_eq!(retired(&slabs), 0);
+    }
+
+    #[test]
+    fn memory_is_returned_in_steps_by_the_memory_thread() {
+        let slabs = Slabs::new(RETURNED_BYTES_MAX / 2, 0, &Arc::default());
+        let burst = [(); 7].map(|()| slabs.take());
+        slabs.trim();
+        for slab in burst {
+            slabs.retire(slab);
+        }
+        for (before, after) in [(7, 5), (5, 3), (3, 1), (1, 0)] {
+            slabs.prefaulter.request_trim();
+            assert_eq!(retired(&slabs), before);
+            slabs.prefaulter.work();
+            assert_eq!(retired(&slabs), after);
+        }
     }
 
     #[test]
