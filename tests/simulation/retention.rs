@@ -8,7 +8,7 @@ use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::links::{around, block, both_ways, disconnect, fail, unblock};
 use crate::sim::operator;
-use crate::sim::plan::Feature::{Disks, MixedDisks, SmallLog, Snapshots};
+use crate::sim::plan::Feature::{Disks, MixedDisks, SavesAsLeader, SmallLog, Snapshots};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
@@ -412,4 +412,31 @@ fn a_slow_member_is_not_given_up_for_one_whose_disk_hangs() -> Checked {
     assert!(is_kept(&world));
     world.machines[2].defects.is_disk_hung = false;
     world.expect("it is given up once the other disk works", |it| !is_kept(it))
+}
+
+#[test]
+fn a_new_shard_trims_long_before_its_log_is_half_full() -> Checked {
+    let mut plan = Plan::fixed(0, &[Snapshots, SavesAsLeader]);
+    (plan.limits.log_tail_bytes, plan.load.gap_us) = (4 << 10, 20_000);
+    let mut world = serving(plan)?;
+    world.run_ms(2_000)?;
+    for machine in 0..3 {
+        assert!(status(&world, machine).first_in_memory.0 > 1, "p{machine} has not trimmed");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_new_shard_serves_at_level_0_until_its_last_process_has_offered_level_1() -> Checked {
+    for (software, level) in [(Software::FIRST, Level(0)), (Software::CURRENT, Level::LOG_STARTS)] {
+        let mut world = World::new(Plan::fixed(0, &[]), Detail::Nothing);
+        (0..2).for_each(|it| world.start(it));
+        world.expect("two serve", |it| it.has_served_since(0))?;
+        assert_eq!(status(&world, 0).level, Some(Level(0)));
+        world.machines[2].software = software;
+        world.start(2);
+        world.expect("the third votes", |it| process(it, 2).votes())?;
+        assert_eq!(status(&world, 0).level, Some(level));
+    }
+    Ok(())
 }

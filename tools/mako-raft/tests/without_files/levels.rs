@@ -11,11 +11,13 @@ use super::until;
 #[test]
 fn the_status_warns_while_a_missing_member_prevents_compaction() {
     let layout = Layout::new();
-    let start = |name| {
+    let start_at = |name, level| {
         let builder = layout.one_of(name, &NAMES).data_dir(layout.path(name));
+        let builder = builder.set("level_max", level);
         start_shard(&builder.set("log_disk_bytes", "1MiB"), Arc::new(IgnoresLogs))
     };
-    let all = NAMES.map(start);
+    let start = |name| start_at(name, "99");
+    let all = NAMES.map(|name| start_at(name, "0"));
     eventually(|| all[0].submit(0, b"first")?.wait_timeout(SOON));
     all.iter().for_each(|it| wait_for_voters(it, &NAMES));
     shut_down(&all);

@@ -69,8 +69,7 @@ impl Trimmer {
         self.predecessor
     }
 
-    /// Every other process could be given a log start and load a snapshot. The level is not raised
-    /// for this, because that would end the chance to roll back.
+    /// Every other process could be given a log start and load a snapshot.
     pub fn can_all_load(&self, node: &Node, peers: &Peers) -> bool {
         let can_load = |(process, peer): (ProcessId, &Peer)| {
             self.loaders.get(&process).is_some_and(|&run| peer.last_run == Some(run))

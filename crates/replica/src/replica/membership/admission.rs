@@ -75,16 +75,14 @@ impl Change {
 /// What a leader remembers about admissions. It is dropped with the leadership.
 #[derive(Debug, Default)]
 pub struct Admission {
-    /// The entry that raises the shard's level to log starts is in the log.
-    has_raised_level: bool,
     /// The log start that each member has been given.
     starts: BTreeMap<MemberId, LogIndex>,
 }
 
 impl Admission {
-    /// Whether to propose the level of log starts. That happens just before the first compaction, so
-    /// that an earlier release can join until then.
-    pub fn is_level_due(&self, leader: &Leader, will_compact_disk: bool) -> bool {
+    /// Whether the level of log starts can no longer wait for a configured process that is not a
+    /// member. That one may run the first release, which can join only until the first compaction.
+    pub fn is_level_due(leader: &Leader, will_compact_disk: bool) -> bool {
         let log = leader.node.log();
         let is_half_full = log.bytes() >= leader.view.config.limits.log_memory_bytes / 2;
         // A member without a disk may lead next, with only what this leader has in memory.
@@ -99,16 +97,12 @@ impl Admission {
             false => is_half_full,
         };
         let is_needed = !log.reaches_back_to_the_start() || compacts_soon;
-        is_needed && !self.has_raised_level && leader.view.can_raise_the_level(leader.node)
-    }
-
-    pub fn level_proposed(&mut self) {
-        self.has_raised_level = true;
+        is_needed && leader.view.can_raise_the_level(leader.node)
     }
 
     /// A process that cannot be admitted until the level rises. Its own log cannot say why.
-    pub fn held_back(&self, Leader { node, view, .. }: &Leader) -> Option<ProcessId> {
-        let is_held = admits_nobody(node) && !self.has_raised_level;
+    pub fn held_back(Leader { node, view, .. }: &Leader) -> Option<ProcessId> {
+        let is_held = admits_nobody(node) && !view.can_raise_the_level(node);
         let mut waiting =
             view.peers.connected().filter(|(_, peer)| peer.may_be_admitted_to(node.lineage().id));
         is_held.then(|| waiting.next())?.map(|(process, _)| process)
@@ -355,14 +349,12 @@ mod tests {
     }
 
     #[test]
-    fn the_level_is_raised_once_and_only_if_every_member_supports_it() {
+    fn the_level_is_raised_only_if_every_member_supports_it() {
         let mut world = World::new(0);
-        let (node, mut admission) = (world.node(lineage(7, 2)), Admission::default());
+        let node = world.node(lineage(7, 2));
         world.config.limits.log_memory_bytes = 0;
-        assert!(!admission.is_level_due(&leader(&world, &node), false), "process 1 is unknown");
+        assert!(!Admission::is_level_due(&leader(&world, &node), false), "process 1 is unknown");
         world.connect(1, standing(None));
-        assert!(admission.is_level_due(&leader(&world, &node), false));
-        admission.level_proposed();
-        assert!(!admission.is_level_due(&leader(&world, &node), false));
+        assert!(Admission::is_level_due(&leader(&world, &node), false));
     }
 }

@@ -36,6 +36,14 @@ impl Replica {
         }
     }
 
+    /// Trimming and compaction need this level, and a member may be down by the time that they begin.
+    pub(super) fn raise_first_level(&mut self) {
+        let level = Level::LOG_STARTS;
+        if self.leads_below(level) && self.peers.all().all(|(_, peer)| peer.knows(level)) {
+            self.propose_once(Control::Level(level));
+        }
+    }
+
     /// Below that level a snapshot cannot record `complete_at`, so a scan has to hold delivery.
     pub(super) fn raise_level_for_scans(&mut self) {
         if self.host.saves_by_scan() && self.leads_below(Level::WATERMARK) {

@@ -214,6 +214,7 @@ impl Replica {
         }
         // A takeover raises the level itself. Any other host could be saved before the next tick.
         if !self.host.uses_watermark() {
+            self.raise_first_level();
             self.raise_level_for_scans();
         }
         let is_shutting_down = self.incarnation.is_shutting_down;

@@ -347,15 +347,13 @@ impl Replica {
     }
 
     fn raise_level_for_log_starts(&mut self) {
-        let is_due = |(leader, admission): (Leader, &Admission)| {
-            admission.is_level_due(&leader, self.will_compact())
-        };
-        if self.as_leader().is_some_and(is_due)
-            && self.propose_controls(&[Control::Level(Level::LOG_STARTS)]).is_some()
-        {
-            self.leading.iter_mut().for_each(|leading| leading.admission.level_proposed());
+        let is_due = |(leader, _)| Admission::is_level_due(&leader, self.will_compact());
+        if self.as_leader().is_some_and(is_due) {
+            self.propose_once(Control::Level(Level::LOG_STARTS));
         }
-        if let Some(process) = self.as_leader().and_then(|(leader, it)| it.held_back(&leader)) {
+        if let Some(process) =
+            self.as_leader().and_then(|(leader, _)| Admission::held_back(&leader))
+        {
             let text = format!(
                 "{process} cannot be admitted yet: the log has been compacted, and a member does \
                  not support log starts; upgrade all replicas, and remove raft.level_max"
