@@ -8,6 +8,9 @@ long_rust_tests=(
   profiles::a_calm_shard
   profiles::old_members_reach
   profiles::every_rare_situation
+  profiles::long_replays_
+  long_replays::a_recovery_with_the_default_limits_
+  long_replays::a_wiped_replica_loads_a_current_snapshot_instead_
   the_service_is_measured_
   page::the_page_
   remote::table::a_cluster_

@@ -16,6 +16,7 @@ mod host_control;
 mod launch;
 mod lifecycle;
 mod linearizability;
+mod long_replays;
 mod network;
 mod outcomes;
 mod own_files;

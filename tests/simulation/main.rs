@@ -12,6 +12,7 @@ mod dropped_links;
 mod histories;
 mod lasting_faults;
 mod loaded_links;
+mod long_replays;
 mod long_ways;
 mod old_members;
 mod overload;

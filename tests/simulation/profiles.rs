@@ -97,6 +97,21 @@ fn an_overload_fills_the_window() {
 }
 
 #[test]
+fn long_replays_lead_to_saves_and_shortcuts() {
+    let mut missing = vec![Count::ReplaySave, Count::Shortcut];
+    for seed in 0..100 {
+        let request = Request::new(seed, Profile::Replaced)
+            .tuned("snapshots,long-replays,slow-callbacks", "small-log,trimming");
+        let coverage = passed(run(request, Detail::Nothing)).coverage;
+        missing.retain(|&it| coverage.of(it) == 0);
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("no seed has reached {missing:?}");
+}
+
+#[test]
 fn old_members_reach_every_outcome() {
     use Count::{ForkBesideLeader, ForkDecided, ForkUndecided, HistoryResumed};
     let without = "careless,reckless,lasting-faults,take-away,heavy-load,roll-back";

@@ -147,6 +147,8 @@ impl Group {
         if has_ticked {
             self.around.publish_state(&self.replica);
             self.around.poll_host(&mut self.replica);
+            self.replica
+                .sample_callbacks(self.around.partitions.iter().map(|it| (it.id(), it.calling())));
         }
         for partition in self.around.partitions.iter() {
             partition.intake().notify_watchers();

@@ -9,6 +9,7 @@ use crate::replica::{Allowance, Replica};
 use crate::runtime::host::RuntimeHost;
 use crate::runtime::partition::{Partition, WakeChain};
 use crate::sys::descriptors;
+use crate::types::snapshot::{Job, SnapshotEvent};
 
 struct Entry {
     partition: Arc<Partition>,
@@ -30,6 +31,8 @@ pub struct Partitions {
     chain: Arc<WakeChain>,
     to_wake: Vec<Arc<Partition>>,
     cores: NonZeroUsize,
+    /// The suspension that has not been answered yet.
+    suspension: Option<Job>,
 }
 
 impl Partitions {
@@ -47,6 +50,7 @@ impl Partitions {
             chain,
             to_wake: Vec::new(),
             cores: descriptors::cores(),
+            suspension: None,
         }
     }
 
@@ -112,6 +116,29 @@ impl Partitions {
             }
         }
         self.chain.wake(&mut self.to_wake, self.cores);
+    }
+
+    /// Suspends the apply workers for this job, or resumes them.
+    pub fn set_suspension(&mut self, job: Option<Job>) {
+        self.suspension = job;
+        for partition in self.iter() {
+            partition.apply_queue().set_suspended(job.is_some());
+        }
+    }
+
+    /// The answer to a suspension, once it is complete. The next tick asks again.
+    pub fn take_suspension(&mut self) -> Option<SnapshotEvent> {
+        let is_at_rest = |entry: &Entry| entry.partition.apply_queue().is_at_rest();
+        self.suspension
+            .take_if(|_| self.entries.iter().all(is_at_rest))
+            .map(SnapshotEvent::Suspended)
+    }
+
+    pub fn discard_logs(&mut self) {
+        for Entry { partition, staged, .. } in &mut self.entries {
+            staged.retain(|item| !matches!(item, WorkItem::Deliver(_)));
+            partition.apply_queue().discard_logs();
+        }
     }
 
     pub fn has_progress(&self) -> bool {

@@ -116,6 +116,9 @@ impl Surroundings {
                 self.snapshots.load(job, id, self.profile.snapshot_partitions().to_vec());
             }
             SnapshotTask::Loaded(slots) => self.partitions.continue_after(&slots),
+            SnapshotTask::Suspend(job) => self.partitions.set_suspension(Some(job)),
+            SnapshotTask::DiscardLogs => self.partitions.discard_logs(),
+            SnapshotTask::Resume => self.partitions.set_suspension(None),
         }
     }
 
@@ -143,7 +146,8 @@ impl Surroundings {
 
 impl Ports for GroupPorts<'_> {
     fn take_results(&mut self) -> Results {
-        let snapshots = self.group.snapshots.take_events();
+        let mut snapshots = self.group.snapshots.take_events();
+        snapshots.extend(self.group.partitions.take_suspension());
         let reports = self.group.state.host_reports().take_events();
         Results { snapshots, reports, digests: self.group.state.digests().take_result() }
     }

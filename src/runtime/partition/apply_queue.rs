@@ -22,6 +22,10 @@ pub struct ApplyQueue {
     state: Mutex<State>,
     arrived: Condvar,
     is_stopping: AtomicBool,
+    /// No log callback may begin. Changed only while `state` is locked.
+    is_suspended: AtomicBool,
+    /// The logs in this many of the first items are not delivered.
+    discarded_items: AtomicU64,
     /// The host has the logs up to this slot from its own files or from a snapshot.
     host_has: AtomicU64,
     /// Written by the event loop, and by the apply worker before a load.
@@ -41,6 +45,8 @@ struct State {
     will_be_woken: bool,
     /// The thread, while it waits for the host to become ready.
     parked: Option<Thread>,
+    /// The thread waits before a log for the end of a suspension.
+    awaits_resume: bool,
 }
 
 /// Written by the apply worker.
@@ -90,6 +96,25 @@ impl ApplyQueue {
         self.host_has.store(slot, Ordering::Relaxed);
         self.committed.store(slot, Ordering::Release);
         self.progress.delivered.store(slot, Ordering::Release);
+    }
+
+    /// Makes the thread wait before its next log, or lets it continue.
+    pub fn set_suspended(&self, is_suspended: bool) {
+        let state = locked(&self.state);
+        self.is_suspended.store(is_suspended, Ordering::Release);
+        if state.awaits_resume {
+            self.arrived.notify_all();
+        }
+    }
+
+    /// During a suspension: no log callback is running, and none will begin.
+    pub fn is_at_rest(&self) -> bool {
+        self.is_idle() || locked(&self.state).awaits_resume
+    }
+
+    /// Drops the logs that have been pushed and not delivered. The thread must be at rest.
+    pub fn discard_logs(&self) {
+        self.discarded_items.store(self.pushed_items.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
     /// Ends the thread after its current call. It then reports all outstanding logs as lost, so
@@ -150,6 +175,25 @@ impl ApplyQueue {
         (state.is_sleeping, state.will_be_woken) = (false, false);
         std::mem::swap(&mut state.items, batch);
         !self.is_stopping()
+    }
+
+    /// Waits out a suspension. Returns whether the logs of the current item have been discarded.
+    pub(super) fn skips_item(&self) -> bool {
+        if self.is_suspended.load(Ordering::Acquire) {
+            self.wait_for_resume();
+        }
+        self.progress.finished_items.load(Ordering::Relaxed)
+            < self.discarded_items.load(Ordering::Relaxed)
+    }
+
+    #[cold]
+    fn wait_for_resume(&self) {
+        let mut state = locked(&self.state);
+        state.awaits_resume = true;
+        while self.is_suspended.load(Ordering::Relaxed) && !self.is_stopping() {
+            state = self.arrived.wait(state).unwrap_or_else(PoisonError::into_inner);
+        }
+        state.awaits_resume = false;
     }
 
     /// Parks until the host is ready. Returns `false` once stopped.

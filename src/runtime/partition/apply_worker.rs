@@ -77,6 +77,7 @@ impl ApplyWorker {
     fn process(&mut self, item: WorkItem, applier: &mut dyn Applier) -> Result<(), String> {
         let (jobs, host) = (self.partition.group_state().jobs(), &self.host);
         match item {
+            WorkItem::Deliver(_) if self.partition.apply_queue().skips_item() => {}
             WorkItem::Deliver(delivery) => self.deliver(&delivery, applier)?,
             WorkItem::Lost { logs, .. } => self.lose(logs.into(), Loss::Certain),
             WorkItem::Unknown { logs, .. } => self.lose(logs.into(), Loss::Unknown),
@@ -189,7 +190,7 @@ fn lose(partition: &Partition, host: &dyn RuntimeHost, logs: u64, loss: Loss) {
     host.lost(partition.id(), first..first + logs, loss);
 }
 
-/// Gives one log to the host, unless it has the log already or the thread is stopping.
+/// Gives one log to the host, unless it has it already, the log is discarded or the thread stops.
 fn apply(
     partition: &Partition,
     applier: &mut dyn Applier,
@@ -197,6 +198,9 @@ fn apply(
 ) -> Result<(), String> {
     let (queue, ledger) = (partition.apply_queue(), partition.ledger());
     let (slot, is_own, bytes) = (log.slot, log.is_own, log.log.bytes().len());
+    if queue.skips_item() {
+        return Ok(());
+    }
     if queue.host_has(slot) {
         queue.set_delivered(slot, 0);
         return Ok(());

@@ -42,7 +42,7 @@ pub use replica::{
     Avoided, Completeness, Contradiction, DiskLeft, HostFormat, Lineage, Partition, Replica,
     Survives, Watermark,
 };
-pub use snapshot::{Operation, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};
+pub use snapshot::{Operation, Replay, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};
 
 /// What one process knows about itself and its shard.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -19,6 +19,9 @@ pub struct Snapshot {
     pub stored: Option<Stored>,
     /// The operations in progress.
     pub progress: Vec<Operation>,
+    /// The replay, while its host is too far behind to take over.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay: Option<Replay>,
     /// The committed entries that wait for a save or a load, or for the replay after it.
     pub backlog_entries: u64,
     /// The size of the entries in the spill file.
@@ -67,6 +70,24 @@ pub struct Operation {
     pub bytes_per_second: u64,
     /// The time since it began.
     pub elapsed_seconds: f64,
+    /// The time for the remaining bytes at the average rate, if it is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remaining_seconds: Option<f64>,
+    /// A summary for the operator.
+    pub description: String,
+}
+
+/// The committed entries that a host has yet to apply.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Replay {
+    /// The host has applied the entries up to this one.
+    pub index: u64,
+    /// The last entry that is known to be committed.
+    pub end_index: u64,
+    /// The estimated time for the entries in between, without those that are committed meanwhile.
+    pub remaining_seconds: f64,
     /// A summary for the operator.
     pub description: String,
 }

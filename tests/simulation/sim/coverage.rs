@@ -52,6 +52,8 @@ table! {
         LastSourceLost "losses of the last snapshot source",
         Compaction "compactions on disk",
         ReplaySkipped "restarts that skipped the replay",
+        ReplaySave "saves that shorten a replay",
+        Shortcut "loads instead of a replay",
         ReplayDuringScan "replays during a scan",
         CancelledScan "cancelled scans",
         DependentSnapshot "snapshots that need later entries",

@@ -158,6 +158,7 @@ fn line(event: &Event) -> String {
         Event::Snapshot(SnapshotTask::Store(task)) => {
             format!("tells its store: {:.160}", format!("{task:?}"))
         }
+        Event::Snapshot(task) => format!("tells its apply workers: {task:?}"),
         Event::Digest(task) => format!("digest: {task:?}"),
         Event::Fatal(text) => format!("STOPS ITSELF: {text}"),
     }

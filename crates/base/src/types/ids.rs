@@ -80,6 +80,8 @@ impl Level {
     pub const OBSERVATIONS: Level = Level::HOST_FORMATS;
     /// Checkpoints that do not rewrite the entries after them.
     pub const LIGHT_CHECKPOINTS: Level = Level(11);
+    /// Replay marks and shortcuts in an advert. They concern single links, so the shard need not be at this level.
+    pub const REPLAY_TIMES: Level = Level::LIGHT_CHECKPOINTS;
 }
 
 /// The levels that a process speaks, both ends included.

@@ -23,6 +23,9 @@ const PROPOSAL_BYTES_MIN: u64 = 64 << 10;
 /// Mako's highest rate for 400 ms, which is the window at a round trip of 50 ms.
 pub(super) const WINDOW_BYTES_MAX: usize = 256 << 20;
 
+/// The default of [`Limits::long_replay_ms`].
+const LONG_REPLAY_MS: u64 = 10_000;
+
 /// A process repeats its standing at this interval, in case a message was lost.
 pub(super) const STANDING_MS: u64 = 500;
 
@@ -259,6 +262,8 @@ pub struct Limits {
     pub log_disk_bytes: u64,
     /// A restart that could replay the Raft log loads the stored snapshot instead if that saves so many bytes. `None`: never.
     pub restart_savings_bytes: Option<u64>,
+    /// A replay of this many milliseconds justifies a snapshot, if that is much quicker (`snapshot/policy/replay.rs`). `None`: never.
+    pub long_replay_ms: Option<u64>,
     /// Waiting in the outbox of one partition before [`super::Replica::wants`] says no.
     pub outbox_bytes: usize,
     /// The limit that the runtime puts on the undecided logs of one partition.
@@ -276,6 +281,11 @@ impl Limits {
     pub(super) fn proposal_bytes(&self) -> usize {
         let of_message = self.message_bytes.clamp(PROPOSAL_BYTES_MIN, MESSAGE_BYTES_MAX) as usize / 2;
         of_message.min(self.log_memory_bytes / 8)
+    }
+
+    /// The cost of a log is measured over this much time in callbacks.
+    pub(super) fn replay_window_ms(&self) -> u64 {
+        self.long_replay_ms.unwrap_or(LONG_REPLAY_MS).div_ceil(10)
     }
 
     pub(super) fn window_bounds(&self) -> WindowBounds {
@@ -317,6 +327,7 @@ impl Default for Limits {
             paced_bytes_per_s_min: Some(16 << 20),
             log_disk_bytes: 4 << 30,
             restart_savings_bytes: Some(1 << 20),
+            long_replay_ms: Some(LONG_REPLAY_MS),
             outbox_bytes: 1 << 20,
             queue_bytes: 64 << 20,
         }

@@ -17,6 +17,10 @@ pub enum Milestone {
     StaleLogsKept,
     /// A restart loads the stored snapshot, although it could replay the Raft log.
     ReplaySkipped,
+    /// A save is requested only because a replay would take much longer.
+    ReplaySave,
+    /// A follower that is far behind loads a snapshot instead of replaying its entries.
+    Shortcut,
     /// A speculative database is being saved, because no other source exists.
     LastResortSave,
     /// This database is being saved for its adoption.

@@ -526,3 +526,38 @@ fn no_log_is_accepted_between_a_failure_and_the_end_of_the_event_loop() {
     assert_eq!(partition.try_submit(b"b"), Err(Refusal::Stopped));
     assert_eq!(partition.submit_step(b"c", &mut Attempt::in_steps()), Some(Err(Refusal::Stopped)));
 }
+
+#[test]
+fn a_suspended_worker_rests_between_two_logs_and_then_delivers_or_discards_the_rest() {
+    for (discards, expected) in [(false, &[2, 3, 4][..]), (true, &[4])] {
+        let mut running = Running::new();
+        let (partition, (sender, slots)) = (running.partition.clone(), mpsc::channel());
+        running.callbacks.register(
+            CallbackRole::Follower,
+            Box::new(move |call| {
+                if call.slot == 1 {
+                    partition.apply_queue().set_suspended(true);
+                }
+                sender.send((call.slot, partition.apply_queue().is_at_rest())).unwrap();
+                0
+            }),
+        );
+        running.push(vec![logs(1, false, &[b"a", b"b"]), logs(3, false, &[b"c"])]);
+        assert_eq!(slots.recv_timeout(SOON), Ok((1, false)));
+        let queue = running.partition.apply_queue();
+        while !queue.is_at_rest() {
+            std::thread::yield_now();
+        }
+        assert_eq!(running.partition.delivered(), Slot(1));
+        if discards {
+            queue.discard_logs();
+            queue.continue_after(Slot(3));
+        }
+        running.push(vec![logs(4, false, &[b"d"])]);
+        queue.set_suspended(false);
+        for &slot in expected {
+            assert_eq!(slots.recv_timeout(SOON), Ok((slot, false)));
+        }
+        running.stop();
+    }
+}

@@ -3,13 +3,14 @@
 use crate::ids::ProcessId;
 use crate::replica::output::Status;
 use crate::shard::report::{
-    Operation, Request, RequestPhase, Snapshot, SnapshotTotals, Stall, Stored,
+    Operation, Replay, Request, RequestPhase, Snapshot, SnapshotTotals, Stall, Stored,
 };
 use crate::types::snapshot::{
-    Activity, DatabaseState, Progress, RequestState, SnapshotCounters, SnapshotStatus,
+    Activity, DatabaseState, Progress, ReplayProgress, RequestState, SnapshotCounters,
+    SnapshotStatus,
 };
 
-use super::human_size;
+use super::{human_age, human_size};
 
 pub fn snapshot<'a>(status: &SnapshotStatus, name: impl Fn(ProcessId) -> &'a str) -> Snapshot {
     Snapshot {
@@ -21,6 +22,7 @@ pub fn snapshot<'a>(status: &SnapshotStatus, name: impl Fn(ProcessId) -> &'a str
             age_seconds: seconds(stored.age_ms),
         }),
         progress: status.progress.iter().map(|it| operation(it, name(it.process))).collect(),
+        replay: status.replay.map(replay),
         backlog_entries: status.backlog_entries,
         spilled_bytes: status.spilled_bytes,
         sources: status.sources,
@@ -60,11 +62,12 @@ fn operation(progress: &Progress, process: &str) -> Operation {
         total_bytes: progress.total_bytes,
         bytes_per_second: progress.bytes_per_s(),
         elapsed_seconds: seconds(progress.elapsed_ms),
+        remaining_seconds: progress.remaining_ms().map(seconds),
         description: description(progress, process),
     }
 }
 
-/// For example, "fetching a snapshot from p1: 250.0 MB of 1.0 GB at 50.0 MB/s".
+/// For example, "fetching a snapshot from p1: 250.0 MB of 1.0 GB at 50.0 MB/s, about 15 s left".
 fn description(progress: &Progress, process: &str) -> String {
     let peer = match progress.activity {
         Activity::Saving => String::new(),
@@ -73,12 +76,27 @@ fn description(progress: &Progress, process: &str) -> String {
     };
     let total = progress.total_bytes.map(|total| format!(" of {}", human_size(total)));
     format!(
-        "{} a snapshot{peer}: {}{} at {}/s",
+        "{} a snapshot{peer}: {}{} at {}/s{}",
         progress.activity,
         human_size(progress.bytes),
         total.unwrap_or_default(),
-        human_size(progress.bytes_per_s())
+        human_size(progress.bytes_per_s()),
+        progress.remaining_ms().map(time_left).unwrap_or_default()
     )
+}
+
+fn replay(ReplayProgress { index, end, remaining_ms }: ReplayProgress) -> Replay {
+    let left = time_left(remaining_ms);
+    Replay {
+        index: index.0,
+        end_index: end.0,
+        remaining_seconds: seconds(remaining_ms),
+        description: format!("replaying the Raft log: entry {index} of {end}{left}"),
+    }
+}
+
+fn time_left(milliseconds: u64) -> String {
+    format!(", about {} left", human_age(milliseconds.div_ceil(1_000)))
 }
 
 fn request(request: &RequestState) -> Request {

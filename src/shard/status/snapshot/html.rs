@@ -26,7 +26,9 @@ pub fn details(report: &Report) -> Option<String> {
         ("found damaged", counters.damaged.to_string()),
     ];
     let rows = rows.map(|(name, value)| format!("<dt>{name}</dt><dd>{value}</dd>")).concat();
-    let operations: String = status.progress.iter().map(progress_bar).collect();
+    let mut operations: String = status.progress.iter().map(progress_bar).collect();
+    operations
+        .extend(status.replay.iter().map(|it| format!("<p>{}</p>", escaped(&it.description))));
     Some(format!("<h2>Database and snapshots</h2>{operations}<dl>{rows}</dl>"))
 }
 

@@ -94,6 +94,11 @@ fn progress(metrics: &mut Metrics, snapshot: &Snapshot) {
         "The bytes done by each operation in progress; process is its source or receiver.",
         snapshot.progress.iter().map(sample),
     );
+    metrics.one(
+        "replay_remaining_seconds",
+        "The estimated time to apply the committed entries, while the host is too far behind.",
+        snapshot.replay.as_ref().map(|replay| replay.remaining_seconds),
+    );
 }
 
 fn checks(metrics: &mut Metrics, checks: &Checks) {

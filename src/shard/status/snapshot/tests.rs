@@ -5,8 +5,8 @@ use crate::replica::output::Status;
 use crate::shard::status::metrics::Metrics;
 use crate::shard::Report;
 use crate::types::snapshot::{
-    Activity, DatabaseState, Progress, RequestState, SnapshotCounters, SnapshotStatus, Stall,
-    StoredSnapshot,
+    Activity, DatabaseState, Progress, ReplayProgress, RequestState, SnapshotCounters,
+    SnapshotStatus, Stall, StoredSnapshot,
 };
 
 use super::*;
@@ -46,6 +46,11 @@ fn busy_replica() -> Status {
             progress(Activity::Fetching, 1, Some(1_000_000_000)),
             progress(Activity::Sending, 2, None),
         ],
+        replay: Some(ReplayProgress {
+            index: LogIndex(40),
+            end: LogIndex(900),
+            remaining_ms: 7_500,
+        }),
         backlog_entries: 17,
         spilled_bytes: 4_096,
         sources: 2,
@@ -79,8 +84,9 @@ fn the_text_has_a_line_for_each_operation_and_stall() {
         [
             "snapshot: state diverged, index 1234, size 9000 B, age 61 s, backlog 17, \
              spilled 4096 B, sources 2, saves 3, fetches 4, loads 0, failures 18, damaged 8",
-            "progress: fetching a snapshot from p1: 250.0 MB of 1.0 GB at 50.0 MB/s",
+            "progress: fetching a snapshot from p1: 250.0 MB of 1.0 GB at 50.0 MB/s, about 15 s left",
             "progress: sending a snapshot to <p\"2>: 250.0 MB at 50.0 MB/s",
+            "progress: replaying the Raft log: entry 40 of 900, about 8 s left",
             "advice: restart this process",
             "stall: <p\"2> is not connected",
         ]
@@ -131,6 +137,7 @@ fn metrics_have_the_right_types_units_and_labels() {
         "# TYPE mako_raft_snapshot_failures_total counter",
         r#"mako_raft_snapshot_failures_total{operation="load"} 7"#,
         r#"mako_raft_snapshot_progress_bytes{activity="fetching",process="p1"} 250000000"#,
+        "mako_raft_replay_remaining_seconds 7.5",
         "mako_raft_commits_stalled 1",
         r#"mako_raft_commit_stall_cause{process="<p\"2>",reason="is not connected"} 1"#,
     ] {

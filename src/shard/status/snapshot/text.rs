@@ -13,6 +13,7 @@ pub fn lines<'a>(status: &Status, name: impl Fn(ProcessId) -> &'a str) -> Vec<St
     for operation in &snapshot.progress {
         lines.push(format!("progress: {}", operation.description));
     }
+    lines.extend(snapshot.replay.map(|replay| format!("progress: {}", replay.description)));
     lines.extend(snapshot.advice.map(|advice| format!("advice: {advice}")));
     for stall in compose::stalls(status, name) {
         lines.push(format!("stall: {} {}", stall.process, stall.reason));

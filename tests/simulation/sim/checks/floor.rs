@@ -76,6 +76,11 @@ impl Floor {
         }
     }
 
+    /// The queued deliveries will never be applied.
+    pub fn discarded(&mut self) {
+        self.waiting.iter_mut().for_each(VecDeque::clear);
+    }
+
     /// The host is given the next delivery of `partition`, which has these transactions.
     pub fn applied(
         &mut self,

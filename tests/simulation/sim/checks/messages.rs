@@ -146,7 +146,7 @@ fn is_understood(message: &PeerMessage, levels: Levels) -> bool {
         PeerMessage::Report(report) if report.health.is_some() => Level::EPOCHS,
         PeerMessage::Report(report) if report.credit.is_some() => Level::SNAPSHOTS,
         PeerMessage::Snapshot(_, message) => match **message {
-            SnapshotMessage::Advert(it) if it.leeway.is_some() => Level::LIGHT_CHECKPOINTS,
+            SnapshotMessage::Advert(it) if it != it.below_level_11() => Level::LIGHT_CHECKPOINTS,
             SnapshotMessage::Advert(it) if it.candidate.is_some() || it.is_snapshot_speculative => {
                 Level::EPOCHS
             }

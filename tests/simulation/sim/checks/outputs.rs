@@ -225,6 +225,8 @@ fn reach(world: &mut World, id: LifeId, milestone: Milestone) -> Checked {
             life.seen.has_skipped_replay = true;
             cx.count(Count::ReplaySkipped);
         }
+        Milestone::ReplaySave => cx.count(Count::ReplaySave),
+        Milestone::Shortcut => cx.count(Count::Shortcut),
         Milestone::StaleLogsKept => life.seen.has_stale_log = true,
         // A rebuild would otherwise hide a difference that an unattended check has found.
         Milestone::DigestsDiffer => ensure(shard.may_differ(), DATABASES_ARE_EQUAL, text)?,

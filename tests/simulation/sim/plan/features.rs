@@ -148,6 +148,11 @@ table! {
         /// Routine saves and transfers are paced, and peers fetch in turn.
         Pacing "pacing" => often(800).rule(|it| only_if(it.has(Snapshots) && it.has(Disks)))
             .apply(|plan, random| plan.limits.paced_bytes_per_s_min = Some(random.scale(2 << 10, 256 << 10))),
+        /// A replay of some tenths of a second justifies a snapshot, and saves and loads are quick.
+        LongReplays "long-replays" => often(250).rule(|it| only_if(it.has(Snapshots))).apply(|plan, random| {
+            plan.limits.long_replay_ms = Some(random.scale(100, 1_000));
+            plan.table_us = plan.table_us.min(random.scale(2_000, 50_000));
+        }),
         Compression "compression" => often(500),
         SmallBuffers "small-buffers" => often(500).rule(|it| only_if(!it.has(HeavyLoad)))
             .apply(|plan, random| {

@@ -212,6 +212,7 @@ impl Plan {
             limits: Limits {
                 restart_savings_bytes: None,
                 paced_bytes_per_s_min: None,
+                long_replay_ms: None,
                 ..Limits::default()
             },
             spill_bytes: AMPLE_BYTES as u64,

@@ -14,6 +14,7 @@ use mako_raft::types::snapshot::{
     Job, Pace, SaveMode, SnapshotEvent, SnapshotId, StoreTask, Throttle,
 };
 
+use crate::sim::checks::account::Account;
 use crate::sim::checks::floor::{Floor, Use};
 use crate::sim::checks::{ensure, Checked, Violation};
 use crate::sim::coverage::Count;
@@ -93,12 +94,34 @@ struct Worker {
     busy_us: Option<Range<u64>>,
     /// Its callback does not return.
     is_blocked: bool,
+    /// During a suspension: no callback begins after that for this slot.
+    suspended_after: Option<Slot>,
+}
+
+impl Worker {
+    /// The last slot that the host has seen.
+    fn last_slot(&self) -> Slot {
+        Slot(self.done.0 + self.finished_logs)
+    }
+
+    fn is_at_log(&self) -> bool {
+        matches!(self.queue.front(), Some((WorkItem::Deliver(_), ..)))
+    }
+
+    fn is_calling(&self) -> bool {
+        // An entry whose logs have all had their time is completed in the same step.
+        let is_ending = || self.finished_logs == self.queue[0].1.prints.len() as u64;
+        self.is_at_log()
+            && self.suspended_after.is_none_or(|slot| self.last_slot() < slot || is_ending())
+    }
 }
 
 pub struct Applier {
     workers: Vec<Worker>,
     /// A host without a watermark applies nothing after a cut. The real runtime stops its replica.
     has_met_cut: bool,
+    /// The suspension that has not been answered yet.
+    suspension: Option<Job>,
     jobs: BTreeMap<Job, HostJob>,
     /// The scans that have read writes from after their start.
     blurred_scans: BTreeSet<Job>,
@@ -125,6 +148,7 @@ impl Applier {
         Self {
             workers: (0..partitions).map(|_| Worker::default()).collect(),
             has_met_cut: false,
+            suspension: None,
             jobs: BTreeMap::new(),
             blurred_scans: BTreeSet::new(),
             store,
@@ -198,6 +222,43 @@ impl Applier {
         }
     }
 
+    /// The slot whose callback is running in each partition.
+    pub fn calls(&self) -> impl Iterator<Item = (PartitionId, Option<Slot>)> + '_ {
+        let call = |it: &Worker| it.is_calling().then(|| Slot(it.last_slot().0 + 1));
+        self.workers.iter().enumerate().map(move |(at, it)| (partition_id(at), call(it)))
+    }
+
+    /// Suspends the workers for this job, or resumes them.
+    pub fn set_suspension(&mut self, job: Option<Job>) {
+        self.suspension = job;
+        for worker in &mut self.workers {
+            let last = Slot(worker.last_slot().0 + u64::from(worker.is_calling()));
+            worker.suspended_after = job.map(|_| last);
+        }
+    }
+
+    pub fn take_suspension(&mut self) -> Option<SnapshotEvent> {
+        let job = self.suspension.take_if(|_| !self.workers.iter().any(Worker::is_calling));
+        job.map(SnapshotEvent::Suspended)
+    }
+
+    /// Takes the queued logs back, also in the `account`.
+    pub fn discard_logs(&mut self, account: &mut Account) -> Checked {
+        self.floor.discarded();
+        for (partition, worker) in self.workers.iter_mut().enumerate() {
+            let is_own = |item: &_| matches!(item, WorkItem::Deliver(it) if it.executed_here);
+            ensure(
+                !worker.is_calling() && !worker.queue.iter().any(|it| is_own(&it.0)),
+                "only waiting logs of other incarnations are discarded",
+                || format!("partition {partition}, after slot {}", worker.done),
+            )?;
+            account.continue_after(partition, worker.last_slot().0);
+            worker.queue.retain(|(item, ..)| !matches!(item, WorkItem::Deliver(_)));
+            worker.finished_logs = 0;
+        }
+        Ok(())
+    }
+
     pub fn set_blocked(&mut self, partition: usize, is_blocked: bool) {
         self.workers[partition].is_blocked = is_blocked;
     }
@@ -216,9 +277,10 @@ impl Applier {
     }
 
     pub fn can_apply(&self, partition: usize) -> bool {
-        let Worker { queue, is_blocked, .. } = &self.workers[partition];
+        let worker @ Worker { queue, is_blocked, .. } = &self.workers[partition];
         let holds = |job| self.jobs.get(&job).is_some_and(|it| it.holds_workers);
         queue.front().is_some_and(|(item, ..)| !barrier(item).is_some_and(holds))
+            && (worker.is_calling() || !worker.is_at_log())
             && !is_blocked
             && !self.has_met_cut
     }

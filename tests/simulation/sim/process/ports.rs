@@ -52,6 +52,7 @@ impl<'a> SimulatedPorts<'a> {
     pub fn finish(&mut self, replica: &mut Replica, has_ticked: bool) -> Checked {
         if has_ticked {
             self.poll_host(replica);
+            replica.sample_callbacks(self.threads.applier.calls());
         }
         self.threads.violation.take().map_or(Ok(()), Err)
     }
@@ -66,7 +67,8 @@ impl<'a> SimulatedPorts<'a> {
 impl Ports for SimulatedPorts<'_> {
     fn take_results(&mut self) -> Results {
         self.preempt();
-        let results = std::mem::take(&mut self.threads.results);
+        let mut results = std::mem::take(&mut self.threads.results);
+        results.snapshots.extend(self.threads.applier.take_suspension());
         for report in &results.reports {
             self.cx.minor(|| format!("is told: {report:?}"));
         }

@@ -201,6 +201,11 @@ impl Threads {
             Event::Snapshot(SnapshotTask::Load(job, id)) => {
                 self.applier.start_job(job, Operation::Load(id));
             }
+            Event::Snapshot(SnapshotTask::Suspend(job)) => self.applier.set_suspension(Some(job)),
+            Event::Snapshot(SnapshotTask::Resume) => self.applier.set_suspension(None),
+            Event::Snapshot(SnapshotTask::DiscardLogs) => {
+                return self.applier.discard_logs(&mut self.intakes.account);
+            }
             Event::Digest(DigestTask::Start(job)) => {
                 self.applier.start_job(digest_key(job), Operation::Hash);
             }

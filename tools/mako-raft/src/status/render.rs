@@ -142,6 +142,7 @@ fn tls_notes(answer: &Report) -> Vec<String> {
 pub fn snapshot_notes(answer: &Report) -> Vec<String> {
     let Some(snapshot) = &answer.snapshot else { return Vec::new() };
     let mut notes: Vec<String> = snapshot.progress.iter().map(|it| word(&it.description)).collect();
+    notes.extend(snapshot.replay.iter().map(|it| word(&it.description)));
     let hashing = answer.checks.as_ref().and_then(|it| it.hashing_seconds);
     notes
         .extend(hashing.map(|seconds| format!("hashing its database for a check: {seconds:.0} s")));

@@ -71,6 +71,17 @@ pub struct Candidate {
     pub is_own: bool,
 }
 
+/// The snapshots that would spare a replica a long replay. It can do without them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplayAdvert {
+    /// Its data directory should have a snapshot with at least this index, or 0.
+    pub mark: LogIndex,
+    /// It is far behind, and would load a snapshot with at least this index.
+    pub shortcut: Option<LogIndex>,
+    /// It has that snapshot, and loads it unless another replica comes first.
+    pub is_about_to_load: bool,
+}
+
 /// What a replica has, does and needs. Each one replaces the last, so a lost one does no harm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Advert {
@@ -106,12 +117,14 @@ pub struct Advert {
     pub has_failed_save: bool,
     /// To peers of level 11. `None` if something waits for a snapshot, or its release cannot tell.
     pub leeway: Option<Leeway>,
+    /// To peers of level 11.
+    pub replay: ReplayAdvert,
 }
 
 impl Advert {
     /// The part that a peer below level 11 can decode.
     pub fn below_level_11(self) -> Self {
-        Self { leeway: None, ..self }
+        Self { leeway: None, replay: ReplayAdvert::default(), ..self }
     }
 
     /// The part that a peer below level 8 can decode.
@@ -159,7 +172,7 @@ const ADVERT_WITH_MARKS: u8 = 6;
 const WITHDRAW: u8 = 7;
 const WITHDRAWN: u8 = 8;
 const ADVERT_OF_LEVEL_8: u8 = 9;
-const ADVERT_WITH_LEEWAY: u8 = 10;
+const ADVERT_OF_LEVEL_11: u8 = 10;
 
 /// No log is this long, so arithmetic on a peer's index cannot overflow.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -167,10 +180,13 @@ const INDEX_MAX: u64 = u64::MAX / 2;
 impl SnapshotMessage {
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         match self {
-            Self::Advert(advert @ Advert { leeway: Some(leeway), .. }) => {
-                out.put_u8(ADVERT_WITH_LEEWAY);
+            Self::Advert(advert) if *advert != advert.below_level_11() => {
+                out.put_u8(ADVERT_OF_LEVEL_11);
                 put_advert_of_level_8(out, advert);
-                put_leeway(out, leeway);
+                put_option(out, advert.leeway.as_ref(), put_leeway);
+                put_index(out, advert.replay.mark);
+                put_option(out, advert.replay.shortcut, put_index);
+                out.put_u8(advert.replay.is_about_to_load.into());
             }
             Self::Advert(advert) if *advert != advert.below_level_8() => {
                 out.put_u8(ADVERT_OF_LEVEL_8);
@@ -233,10 +249,7 @@ impl SnapshotMessage {
                 let advert = Some(advert_of_level_8(rest)?).filter(|it| *it != it.below_level_8());
                 Self::Advert(advert.ok_or("an advert with empty marks")?)
             }
-            ADVERT_WITH_LEEWAY => {
-                let earlier = advert_of_level_8(rest)?;
-                Self::Advert(Advert { leeway: Some(leeway(rest)?), ..earlier })
-            }
+            ADVERT_OF_LEVEL_11 => Self::Advert(advert_of_level_11(rest)?),
             SAVE => Self::Save(index(rest)?, ability(rest)?),
             FETCH => Self::Fetch(rest.u64()?, id(rest)?, rest.list(12, offset)?),
             MANIFEST => {
@@ -335,6 +348,18 @@ fn leeway(rest: &mut Reader) -> Result<Leeway, Malformed> {
     let fetch =
         |rest: &mut Reader| Ok(DraftProgress { bytes: rest.u64()?, total_bytes: rest.u64()? });
     Ok(Leeway { ms: option(rest, Reader::u64)?, fetch: option(rest, fetch)? })
+}
+
+fn advert_of_level_11(rest: &mut Reader) -> Result<Advert, Malformed> {
+    let earlier = advert_of_level_8(rest)?;
+    let leeway = option(rest, leeway)?;
+    let replay = ReplayAdvert {
+        mark: index(rest)?,
+        shortcut: option(rest, index)?,
+        is_about_to_load: rest.flag()?,
+    };
+    let advert = Advert { leeway, replay, ..earlier };
+    (advert != earlier).then_some(advert).ok_or("an advert with empty marks")
 }
 
 fn ability(rest: &mut Reader) -> Result<SaveAbility, Malformed> {

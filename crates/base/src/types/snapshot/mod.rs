@@ -24,10 +24,12 @@ pub use host::{
 };
 pub use manifest::{Manifest, Part, SnapshotId};
 pub use message::{
-    Advert, Candidate, DraftProgress, Leeway, Need, SaveAbility, SaveProgress, SnapshotMessage,
+    Advert, Candidate, DraftProgress, Leeway, Need, ReplayAdvert, SaveAbility, SaveProgress,
+    SnapshotMessage,
 };
 pub use status::{
-    Activity, Progress, RequestState, SnapshotCounters, SnapshotStatus, Stall, StoredSnapshot,
+    Activity, Progress, ReplayProgress, RequestState, SnapshotCounters, SnapshotStatus, Stall,
+    StoredSnapshot,
 };
 pub use task::{
     Draft, GapSpan, GapTask, Job, SnapshotEvent, SnapshotTask, Spill, SpillError, StoreTask,

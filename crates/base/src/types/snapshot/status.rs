@@ -18,6 +18,8 @@ pub struct SnapshotStatus {
     pub stored: Option<StoredSnapshot>,
     /// The operations in progress.
     pub progress: Vec<Progress>,
+    /// The replay, while the host is too far behind to take over.
+    pub replay: Option<ReplayProgress>,
     /// Committed entries that wait for a save or a load, or for the replay after it.
     pub backlog_entries: u64,
     /// The size of the entries in the spill file.
@@ -99,6 +101,32 @@ impl Progress {
     /// The average rate so far.
     pub fn bytes_per_s(&self) -> u64 {
         self.bytes.saturating_mul(1_000) / self.elapsed_ms.max(1)
+    }
+
+    /// The time for the remaining bytes at that rate, if there are any and both are known.
+    pub fn remaining_ms(&self) -> Option<u64> {
+        let bytes = self.total_bytes?.checked_sub(self.bytes).filter(|&bytes| bytes > 0)?;
+        bytes.saturating_mul(1_000).checked_div(self.bytes_per_s())
+    }
+}
+
+/// The committed entries that a host has yet to apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplayProgress {
+    /// The host has applied the entries up to this one.
+    pub index: LogIndex,
+    /// The last entry that is known to be committed.
+    pub end: LogIndex,
+    /// The estimated time for the entries in between.
+    pub remaining_ms: u64,
+}
+
+impl ReplayProgress {
+    /// The entry that the host will be applying after this time.
+    pub fn index_after(&self, ms: u64) -> LogIndex {
+        let entries = self.end.0.saturating_sub(self.index.0);
+        let done = entries.saturating_mul(ms).div_ceil(self.remaining_ms.max(1));
+        LogIndex(self.index.0 + done.min(entries))
     }
 }
 

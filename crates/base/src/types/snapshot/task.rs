@@ -128,6 +128,13 @@ pub enum SnapshotTask {
     Load(Job, SnapshotId),
     /// Delivery continues after these slots, which may be lower than those delivered before.
     Loaded(Vec<(PartitionId, Slot)>),
+    /// The apply workers begin no further log callback until `Resume`. Answered with `Suspended`.
+    Suspend(Job),
+    /// The suspended apply workers drop all their logs, including those of this turn. None of these
+    /// was submitted here.
+    DiscardLogs,
+    /// Ends the suspension.
+    Resume,
 }
 
 /// A result for the core. Logs that were accepted or refused before it must be reported first.
@@ -154,6 +161,8 @@ pub enum SnapshotEvent {
     /// The host has given back every writer of this save. Unless its save mode is `Blocking`, this
     /// follows `Returned` exactly once, whatever has become of the job.
     Finished(Job),
+    /// No log callback is running, and all that have returned have been reported.
+    Suspended(Job),
     /// The job has ended because the snapshot that it reads is corrupt, truncated or missing.
     Damaged(Job, String),
     /// The job has ended for another reason. Its draft, if any, is removed.

@@ -56,6 +56,12 @@ fn advert(random: &mut SmallRng) -> Advert {
             ms: r.gen(),
             fetch: maybe(r, |r| super::DraftProgress { bytes: r.gen(), total_bytes: r.gen() }),
         }),
+        replay: maybe(random, |r| ReplayAdvert {
+            mark: index(r),
+            shortcut: maybe(r, index),
+            is_about_to_load: r.gen(),
+        })
+        .unwrap_or_default(),
     }
 }
 

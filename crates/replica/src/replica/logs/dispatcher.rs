@@ -348,6 +348,11 @@ impl Dispatcher {
         has_lost
     }
 
+    /// The apply workers have discarded their logs. [`Dispatcher::stop_delivering`] must follow.
+    pub fn forget_queued(&mut self) {
+        self.streams.forget_queued();
+    }
+
     /// Only counts slots from now on, until [`Dispatcher::rewind`].
     #[must_use]
     pub fn stop_delivering(&mut self, out: &mut Outputs) -> bool {

@@ -64,6 +64,7 @@ struct Held {
     bytes: usize,
     /// So many of them are accounted for by the log in memory.
     shared_bytes: usize,
+    is_own: bool,
 }
 
 /// All streams of a group.
@@ -78,6 +79,10 @@ pub struct Streams {
     has_gap: bool,
     /// The host has been given a log of another incarnation, or a snapshot.
     has_foreign_data: bool,
+    /// The highest entry that any apply worker has completed since the last load.
+    completed: LogIndex,
+    /// The deliveries with logs of this incarnation that the apply workers hold.
+    own_deliveries: usize,
     timestamps: Timestamps,
 }
 
@@ -96,6 +101,8 @@ impl Streams {
             unshared_bytes: 0,
             has_gap: false,
             has_foreign_data: false,
+            completed: LogIndex(0),
+            own_deliveries: 0,
             timestamps: Timestamps::default(),
         }
     }
@@ -146,6 +153,7 @@ impl Streams {
         debug_assert!(self.is_idle());
         self.restart(start);
         (self.has_gap, self.has_foreign_data) = (false, true);
+        self.completed = start.index;
         self.streams.values_mut().for_each(|stream| (stream.delivered, stream.host_has) = (stream.last_slot, Slot(0)));
     }
 
@@ -260,7 +268,8 @@ impl Streams {
         let last_slot = Slot(delivery.first_slot.0 + u64::from(delivery.body.logs()) - 1);
         let bytes = delivery.body.byte_len() + DELIVERY_OVERHEAD_BYTES;
         let shared_bytes = if shared { bytes.min(delivery.body.stored_bytes() + DELIVERY_OVERHEAD_BYTES) } else { 0 };
-        stream.held.push_back(Held { index, blocks, last_slot, bytes, shared_bytes });
+        stream.held.push_back(Held { index, blocks, last_slot, bytes, shared_bytes, is_own: delivery.executed_here });
+        self.own_deliveries += usize::from(delivery.executed_here);
         stream.held_bytes += bytes;
         self.held_bytes += bytes;
         self.unshared_bytes += bytes - shared_bytes;
@@ -351,6 +360,8 @@ impl Streams {
             stream.held_bytes -= held.bytes;
             self.held_bytes -= held.bytes;
             self.unshared_bytes -= held.bytes - held.shared_bytes;
+            self.own_deliveries -= usize::from(held.is_own);
+            self.completed = self.completed.max(held.index);
             stream.held.pop_front();
         }
     }
@@ -363,6 +374,26 @@ impl Streams {
     pub fn progress(&self, partition: PartitionId) -> (Slot, u64) {
         let Some(Stream { delivered, held, .. }) = self.streams.get(&partition) else { return (Slot(0), 0) };
         (*delivered, held.back().map_or(0, |last| last.last_slot.0.saturating_sub(delivered.0)))
+    }
+
+    /// The host has seen no log of a later entry, as far as the apply workers have reported.
+    pub fn reached_index(&self) -> LogIndex {
+        self.streams.values().filter_map(|stream| Some(stream.held.front()?.index)).fold(self.completed, Ord::max)
+    }
+
+    /// An apply worker holds logs whose submitter awaits their delivery.
+    pub fn holds_own_logs(&self) -> bool {
+        self.own_deliveries > 0
+    }
+
+    /// The apply workers have discarded their logs.
+    pub fn forget_queued(&mut self) {
+        debug_assert!(!self.holds_own_logs());
+        for stream in self.streams.values_mut() {
+            stream.held.clear();
+            stream.held_bytes = 0;
+        }
+        (self.held_bytes, self.unshared_bytes) = (0, 0);
     }
 
     /// What all apply workers hold.

@@ -119,6 +119,7 @@ impl Replica {
         self.check_disk_writes();
         self.check_links(elapsed_ms);
         self.check_abandoned_log();
+        self.tick_replay();
         self.tick_snapshots();
         self.tick_checks();
         self.check_disk_reads();

@@ -56,14 +56,16 @@ impl Replica {
         if let Some(index) = self.histories.contradicted_at() {
             self.host.record_conflict(index);
         }
+        let has_checkpoint = !checkpoints.is_empty();
         self.compactor.set_checkpoints(checkpoints);
         let streams = self.dispatcher.streams();
         let can_replay = streams.is_complete() && !self.compactor.has_host_files();
         let may_load = can_replay && !self.histories.has_failed_load();
         let shortcut = snapshot.filter(|it| may_load && it.index > streams.applied());
-        self.incarnation.restart = shortcut
-            .zip(self.config.limits.restart_savings_bytes)
-            .and_then(|(snapshot, bytes)| Restart::new(&snapshot, node.commit_index(), bytes));
+        self.incarnation.restart =
+            shortcut.zip(self.config.limits.restart_savings_bytes).and_then(|(snapshot, bytes)| {
+                Restart::new(&snapshot, node.commit_index(), bytes, has_checkpoint)
+            });
         self.become_member(node);
         Ok(())
     }

@@ -18,6 +18,7 @@
 //! - `discovery.rs`: inquiries, other lineages, and `mako-raft init`
 //! - `membership.rs`: the member table, and how the members change
 //! - `snapshots.rs`: snapshots and compaction
+//! - `replay.rs`: how long a replay would take, for the snapshots that shorten it
 //! - `entries.rs`: serves the entries that a peer needs after its snapshot
 //! - `checks.rs`: digests, and their comparison between replicas
 
@@ -38,6 +39,7 @@ mod membership;
 mod memory;
 mod pressure;
 mod readiness;
+mod replay;
 mod snapshots;
 mod turn;
 
@@ -84,6 +86,7 @@ use super::timing::disk_monitor::DiskMonitor;
 use super::timing::link_monitor::LinkMonitor;
 use super::timing::marks::Marks;
 use super::timing::own_progress::OwnProgress;
+use super::timing::replay_meter::ReplayMeter;
 use super::transfer::{Drain, Setbacks, Transfer, TransferRequests};
 
 /// Facts about this start of the process.
@@ -158,6 +161,7 @@ pub struct Replica {
     disk: DiskMonitor,
     callbacks: CallbackMonitor,
     own_progress: OwnProgress,
+    replay_meter: ReplayMeter,
     links: LinkMonitor,
     commit_marks: Marks,
     /// Only for a host that executes after the commit and gets receipts.
@@ -219,6 +223,7 @@ impl Replica {
             disk: DiskMonitor::new(config.timing.tick_ms),
             callbacks: CallbackMonitor::default(),
             own_progress: OwnProgress::default(),
+            replay_meter: ReplayMeter::new(config.limits.replay_window_ms()),
             links: LinkMonitor::default(),
             commit_marks: Marks::default(),
             pressure: None,

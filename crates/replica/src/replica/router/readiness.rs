@@ -26,7 +26,7 @@ impl Replica {
     }
 
     /// `None` until the leader has said where it is.
-    fn own_position(&self, node: &Node) -> Option<Position> {
+    pub(super) fn own_position(&self, node: &Node) -> Option<Position> {
         let ((term, own_last), own_commit) = (node.log_end(), node.commit_index());
         let (last, commit) = match self.leader_peer() {
             _ if node.is_leader() => (own_last, own_commit),

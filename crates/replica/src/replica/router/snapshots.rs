@@ -167,6 +167,7 @@ impl Replica {
 
     pub(super) fn database_dropped(&mut self, seen_through: LogIndex, reason: &str) {
         self.host.database_dropped();
+        self.replay_meter.reset();
         self.with_snapshots(|snapshots, _, view| {
             snapshots.database_dropped(seen_through, reason, view)
         });
@@ -236,6 +237,8 @@ impl Replica {
             has_undecided_logs: self.undecided_logs() > 0 || self.outbox.has_queued_logs(),
             awaits_watermark: self.dispatcher.held().has_save() && !self.dispatcher.lags(),
             workers_are_idle: streams.is_idle(),
+            workers_have_own_logs: streams.holds_own_logs(),
+            reached: streams.reached_index(),
             is_stuck: self.is_stuck(),
             is_stuck_within_log: self.is_stuck() && !self.dispatcher.head().is_between_logs(),
             is_host_lagging: self.own_progress.progress().delivery().is_lagging(),
@@ -297,6 +300,7 @@ impl Replica {
                 Action::Warn(subject, text) => self.warn(subject, text),
                 Action::BeginBacklog => self.dispatcher.begin_backlog(),
                 Action::DropDatabase => self.drop_database("the database is being replaced"),
+                Action::SkipTo(index) => self.skip_to(index),
                 Action::DeliverFrom(start) => {
                     self.compactor.forget_host_claim();
                     self.checks.database_replaced();
@@ -528,10 +532,19 @@ impl Replica {
         self.compactor.is_checkpoint_near(self.policy()) && self.takes_part()
     }
 
+    /// If a long replay has made a checkpoint due, returns how many bytes it may rewrite.
+    fn early_checkpoint(&self) -> Option<usize> {
+        let applied = self.dispatcher.head().applied();
+        self.compactor.early_checkpoint(self.policy(), applied, self.entries_after())
+    }
+
     pub(super) fn checkpoint_if_due(&mut self) {
         let (policy, head) = (self.policy(), self.dispatcher.head());
         let due = self.compactor.due_checkpoint(policy, head.applied(), || head.is_between_logs());
-        let Some(allowance) = due.filter(|_| self.takes_part()) else { return };
+        let Some(allowance) = due.or_else(|| self.early_checkpoint()).filter(|_| self.takes_part())
+        else {
+            return;
+        };
         if let (Some(start), Some(node)) = (self.log_start(), self.phase.node_mut()) {
             self.out.writes.extend(self.compactor.checkpoint(node, start, allowance));
         }

@@ -34,6 +34,10 @@ impl Compaction {
         self.log_bytes = bytes;
     }
 
+    pub fn newest(&self) -> Option<LogIndex> {
+        self.checkpoints.last().copied()
+    }
+
     pub fn last_write(&self) -> u64 {
         self.last_write
     }

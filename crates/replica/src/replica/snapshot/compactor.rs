@@ -1,5 +1,9 @@
 //! Compacts the log on disk: writes checkpoints, and removes the segments that a snapshot or the
 //! host's own files have made unnecessary.
+//!
+//! A long replay (`replay_mark.rs`) brings both forward. An early checkpoint is written only if the
+//! log has no other after its start, and is used early only if no member lacks an entry before it.
+//! The checkpoints after an absent follower's last entry are therefore still a full distance apart.
 
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot, Term};
 use crate::replica::config::ReplicaConfig;
@@ -38,6 +42,9 @@ pub struct Compactor {
     log_disk_bytes: u64,
     free_bytes: Option<u64>,
     is_log_damaged: bool,
+    replay_mark: LogIndex,
+    /// No member lacks the entries up to this one.
+    unneeded: LogIndex,
 }
 
 impl Compactor {
@@ -51,6 +58,8 @@ impl Compactor {
             log_disk_bytes: config.limits.log_disk_bytes,
             free_bytes: None,
             is_log_damaged: false,
+            replay_mark: LogIndex(0),
+            unneeded: LogIndex(0),
         }
     }
 
@@ -67,6 +76,11 @@ impl Compactor {
 
     pub fn set_free_bytes(&mut self, bytes: Option<u64>) {
         self.free_bytes = bytes;
+    }
+
+    /// No member lacks the entries up to `unneeded`.
+    pub fn set_replay_mark(&mut self, mark: LogIndex, unneeded: LogIndex) {
+        (self.replay_mark, self.unneeded) = (mark, unneeded);
     }
 
     pub fn set_log_damaged(&mut self, is_damaged: bool) {
@@ -166,6 +180,20 @@ impl Compactor {
         (!self.host_files.exist() || is_between_logs()).then_some(allowance)
     }
 
+    /// The same for an early checkpoint, which follows the snapshot so that it causes no need for one.
+    pub fn early_checkpoint(
+        &self,
+        policy: Policy<'_>,
+        applied: LogIndex,
+        entries_after: LogIndex,
+    ) -> Option<usize> {
+        let is_due = self.replay_mark > entries_after
+            && self.checkpoints.newest() <= Some(entries_after)
+            && policy.catalog.index() >= Some(self.replay_mark)
+            && self.follows_snapshots(policy);
+        is_due.then(|| self.checkpoints.checkpoint_allowance(applied, 0))?
+    }
+
     pub fn checkpoint(
         &mut self,
         node: &mut Node,
@@ -229,7 +257,13 @@ impl Compactor {
         entries_after: LogIndex,
         is_unneeded: impl Fn(LogIndex) -> bool,
     ) -> Option<LogIndex> {
-        self.checkpoints.target(entries_after, is_unneeded)
+        let early = self.checkpoints.newest().filter(|&index| {
+            index > entries_after
+                && index < self.replay_mark
+                && index <= self.unneeded
+                && is_unneeded(index)
+        });
+        early.or_else(|| self.checkpoints.target(entries_after, is_unneeded))
     }
 
     /// Whether the leader keeps the log for this follower. `can_rebuild`: a snapshot source exists.

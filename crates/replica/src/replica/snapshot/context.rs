@@ -10,7 +10,9 @@ use crate::replica::log_start::LogStart;
 use crate::replica::message::{PeerMessage, StateMessage};
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Severity, WorkItem};
-use crate::types::snapshot::{Job, SnapshotId, SnapshotMessage, SnapshotTask, StoreTask};
+use crate::types::snapshot::{
+    Job, ReplayProgress, SnapshotId, SnapshotMessage, SnapshotTask, StoreTask,
+};
 
 use super::candidate::EarlierReleases;
 
@@ -74,6 +76,10 @@ pub struct View {
     pub awaits_watermark: bool,
     /// The apply workers have delivered everything that they were given.
     pub workers_are_idle: bool,
+    /// They have logs that were submitted here.
+    pub workers_have_own_logs: bool,
+    /// None of them has begun a later entry.
+    pub reached: LogIndex,
     /// A log callback or the disk has stood still for `raft.slow_member_ms`. The replica then offers
     /// nothing to its peers and asks nothing of them.
     pub is_stuck: bool,
@@ -92,6 +98,26 @@ pub struct View {
     pub checkpoint_progress: Option<u64>,
     /// The log in memory is about to lose entries, so a replica may soon need a snapshot.
     pub will_drop_entries: bool,
+}
+
+/// What the rules for long replays need to know, as of the last tick.
+#[derive(Debug, Default)]
+pub struct ReplayView {
+    /// `None` if they do not apply to this host or this process.
+    pub long_replay_ms: Option<u64>,
+    pub backlog: Option<ReplayProgress>,
+    /// The backlog is too long for this replica to take over.
+    pub lags: bool,
+    /// No log callback is blocked, and the host has not rejected its last snapshot.
+    pub can_load: bool,
+    /// No other voter could take a shortcut without this replica being told.
+    pub hears_all_voters: bool,
+    /// This replica chooses the saver.
+    pub schedules: bool,
+    /// The host gets no logs during a save.
+    pub saves_block: bool,
+    /// The followers that are too far behind to save. Only the leader can tell.
+    pub lagging: Vec<ProcessId>,
 }
 
 /// How the comparison of digests affects snapshots.
@@ -129,6 +155,8 @@ pub enum Action {
     BeginBacklog,
     /// Stop delivering and discard the backlog: the database will be replaced.
     DropDatabase,
+    /// The same for the snapshot at this index. The suspended apply workers discard their logs too.
+    SkipTo(LogIndex),
     /// The load callbacks follow.
     ResetReplayFloor,
     /// The host has loaded the snapshot with this log start. Deliver the entries after it.

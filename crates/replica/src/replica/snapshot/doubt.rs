@@ -54,7 +54,7 @@ impl<'a> Doubt<'a> {
             && !self.has_snapshot_in_doubt()
     }
 
-    fn confirmed_offer(&self, advert: &Advert) -> Option<SnapshotId> {
+    pub fn confirmed_offer(&self, advert: &Advert) -> Option<SnapshotId> {
         let is_confirmed =
             |id: &SnapshotId| !self.history().doubts(advert.snapshot_confirmed.unwrap_or(id.index));
         advert.snapshot.filter(is_confirmed)

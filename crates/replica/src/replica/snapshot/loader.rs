@@ -75,6 +75,10 @@ impl Loader {
         self.last_result.as_ref()?.as_ref().err().map(String::as_str)
     }
 
+    pub fn last_duration_ms(&self) -> u64 {
+        self.last_duration_ms
+    }
+
     pub fn is_draining(&self) -> bool {
         self.load.as_ref().is_some_and(|load| load.stage == Stage::Draining)
     }

@@ -13,6 +13,8 @@
 //! - `pacing.rs`: how fast a routine snapshot is saved and sent, and which peer fetches first
 //! - `recovery.rs`: which snapshots may replace the database
 //! - `restart.rs`: whether a restart loads the stored snapshot, or replays the whole Raft log
+//! - `replay_mark.rs`: when a snapshot is due because a restart would replay for too long
+//! - `shortcut.rs`: a follower that is far behind loads a snapshot instead of replaying
 //! - `doubt.rs`: which may be passed on after a check has found a difference
 //! - `loader.rs`: the load, and the replay after it
 //! - `backfill.rs`: stores the entries between the snapshot and a Raft log that starts later
@@ -54,10 +56,12 @@ mod loader;
 mod pacing;
 mod policy;
 mod recovery;
+mod replay_mark;
 mod request;
 mod restart;
 mod saver;
 mod scheduler;
+mod shortcut;
 mod sources;
 mod status;
 #[cfg(test)]
@@ -66,7 +70,7 @@ mod transfer;
 
 pub(super) use candidate::EarlierReleases;
 pub(super) use compactor::{Compactor, Laggard};
-pub(super) use context::{Action, CheckView, View};
+pub(super) use context::{Action, CheckView, ReplayView, View};
 pub(super) use coordinator::Snapshots;
 pub(super) use policy::Policy;
 pub(super) use restart::Restart;

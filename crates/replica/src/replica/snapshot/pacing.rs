@@ -55,7 +55,9 @@ pub struct Pacer {
 
 /// The peer needs the snapshot at `index`, and has not begun to fetch it.
 fn is_waiting(advert: &Advert, index: LogIndex) -> bool {
-    advert.need.is_some_and(|need| need.index <= index) && advert.saving.is_none()
+    let (stored, mark) = (advert.snapshot.unwrap_or_default().index, advert.replay.mark);
+    let is_needed = advert.need.is_some_and(|need| need.index <= index);
+    (is_needed || stored < mark && mark <= index) && advert.saving.is_none()
 }
 
 fn waiting_peers(sources: &Sources, index: LogIndex, except: ProcessId) -> u64 {

@@ -33,8 +33,16 @@ pub struct Restart {
 
 impl Restart {
     /// `None` if the snapshot depends on entries that are not known to be committed.
-    pub fn new(snapshot: &KeptState, commit: LogIndex, savings_min: u64) -> Option<Self> {
-        let missing_bytes = snapshot.bytes.saturating_add(savings_min);
+    ///
+    /// A checkpoint shows that the Raft log had become too long to replay, even if it is small.
+    pub fn new(
+        snapshot: &KeptState,
+        commit: LogIndex,
+        savings_min: u64,
+        has_checkpoint: bool,
+    ) -> Option<Self> {
+        let missing_bytes =
+            if has_checkpoint { 0 } else { snapshot.bytes.saturating_add(savings_min) };
         (snapshot.last_needed() <= commit).then_some(Self {
             index: snapshot.index,
             commit,

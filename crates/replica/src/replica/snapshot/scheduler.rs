@@ -23,7 +23,7 @@ pub const SETTLE_MS: u64 = 1_000;
 /// The longest rest between two saves for compaction, in which a leadership transfer can start.
 const REST_MS_MAX: u64 = 2_000;
 
-fn answer_ms(view: &View) -> u64 {
+pub fn answer_ms(view: &View) -> u64 {
     ANSWER_MS + 2 * view.round_trip_ms
 }
 
@@ -156,6 +156,23 @@ impl Scheduler {
             .into_iter()
             .filter(|&(_, after_ms)| !is_recent(starved_since, after_ms))
             .find_map(|(ability, _)| self.choose(ability, shard, view))
+    }
+
+    /// After [`Scheduler::poll`]: chooses one of `savers` for a snapshot that nothing depends on. Such
+    /// a save has no fallback, and never runs beside another.
+    pub fn choose_if_idle(
+        &mut self,
+        savers: &[(ProcessId, Advert)],
+        view: &View,
+    ) -> Option<ProcessId> {
+        if view.is_transferring
+            || self.busy.values().any(|(work, _)| work.save.is_some())
+            || self.requested.values().any(|&at| view.ms_since(at) < answer_ms(view))
+        {
+            return None;
+        }
+        let shard = Shard { adverts: savers, has_level2_source: false };
+        self.choose(SaveAbility::Now, &shard, view).map(|(process, _)| process)
     }
 
     fn watch_busy_replicas(&mut self, shard: &Shard<'_>, view: &View) {

@@ -6,8 +6,8 @@ use crate::ids::{Level, Levels, LogIndex, ProcessId, Time};
 use crate::replica::host::PeerDatabases;
 use crate::replica::membership::peers::Peers;
 use crate::types::snapshot::{
-    Advert, DatabaseState, DraftProgress, Epoch, Leeway, SaveAbility, SaveProgress, SnapshotId,
-    SnapshotMessage,
+    Advert, DatabaseState, DraftProgress, Epoch, Leeway, ReplayAdvert, SaveAbility, SaveProgress,
+    SnapshotId, SnapshotMessage,
 };
 
 use super::context::{Actions, View};
@@ -89,6 +89,10 @@ fn without_progress(advert: &Advert) -> Advert {
             ms: leeway.ms.map(|_| 0),
             fetch: leeway.fetch.map(|_| DraftProgress::default()),
         }),
+        replay: ReplayAdvert {
+            shortcut: advert.replay.shortcut.map(|_| LogIndex(0)),
+            ..advert.replay
+        },
         ..*advert
     }
 }

@@ -9,6 +9,9 @@ use crate::types::snapshot::{
 use super::context::View;
 use super::policy::Policy;
 
+/// A shorter replay would be over before the operator has read about it.
+const SHOWN_REPLAY_MS: u64 = 1_000;
+
 /// The status, and its one-line summary.
 pub fn report(
     policy: Policy<'_>,
@@ -28,6 +31,10 @@ pub fn report(
         load_error: policy.loader.rejection().filter(|_| policy.expects_load(view)).map(Into::into),
         stored: policy.catalog.summary(view),
         progress: own.into_iter().flatten().chain(policy.sender.progress(view)).collect(),
+        replay: policy
+            .replay
+            .backlog
+            .filter(|it| policy.replay.lags && it.remaining_ms >= SHOWN_REPLAY_MS),
         backlog_entries: view
             .cursor
             .or(policy.loader.installing())

@@ -8,6 +8,7 @@
 //! - `own_progress.rs`: the same as the follower sees it, for `/ready`
 //! - `marks.rs`: where the log was a moment ago
 //! - `delivery_lag.rs`: whether a follower's host could take over soon
+//! - `replay_meter.rs`: how long the logs would take to replay
 //! - `backoff.rs`: the delay before an operation that has failed is tried again
 
 pub(super) mod backoff;
@@ -20,4 +21,5 @@ pub(super) mod link_monitor;
 pub(super) mod marks;
 pub(super) mod own_progress;
 mod pace;
+pub(super) mod replay_meter;
 pub(super) mod round_trips;

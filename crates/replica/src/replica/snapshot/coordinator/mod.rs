@@ -1,6 +1,7 @@
 //! Routes events to the snapshot components. `poll.rs` starts their operations.
 
 mod poll;
+mod replay;
 
 use raft::eraftpb::Entry;
 
@@ -22,15 +23,17 @@ use super::adoption::Adoption;
 use super::backfill::Backfill;
 use super::candidate::CandidateHold;
 use super::catalog::Catalog;
-use super::context::{Action, Actions, View};
+use super::context::{Action, Actions, ReplayView, View};
 use super::loader::Loader;
 use super::pacing::Pacer;
 use super::policy::Policy;
 use super::recovery::Recovery;
+use super::replay_mark::ReplayMark;
 use super::request::Request;
 use super::restart::Restart;
 use super::saver::Saver;
 use super::scheduler::Scheduler;
+use super::shortcut::Shortcut;
 use super::sources::Sources;
 use super::transfer::entry_fetcher::EntryFetcher;
 use super::transfer::level2::Level2Peers;
@@ -51,6 +54,9 @@ pub struct Snapshots {
     receiver: Receiver,
     recovery: Recovery,
     restart: Option<Restart>,
+    replay: ReplayView,
+    mark: ReplayMark,
+    shortcut: Shortcut,
     loader: Loader,
     /// The entries before the Raft log pass through memory, or with a data directory through the backfill.
     entry_fetcher: Option<EntryFetcher>,
@@ -82,6 +88,9 @@ impl Snapshots {
             receiver: Receiver::default(),
             recovery: Recovery::default(),
             restart: None,
+            replay: ReplayView::default(),
+            mark: ReplayMark::default(),
+            shortcut: Shortcut::default(),
             loader: Loader::default(),
             entry_fetcher: None,
             backfill: Backfill::default(),
@@ -112,6 +121,9 @@ impl Snapshots {
             receiver: &self.receiver,
             recovery: &self.recovery,
             restart: self.restart.as_ref(),
+            replay: &self.replay,
+            mark: &self.mark,
+            shortcut: &self.shortcut,
             loader: &self.loader,
             backfill: &self.backfill,
             adoption: self.adoption.as_ref(),
@@ -208,6 +220,7 @@ impl Snapshots {
                 self.saver.returned(job, view, out);
                 self.loader.returned(job, view, out);
             }
+            Suspended(job) => self.workers_suspended(host, job, view),
             Finished(job) => self.saver.finished(job, view, out),
             Damaged(job, reason) if self.catalog.owns(job) => self.catalog.damaged(&reason, out),
             Damaged(job, reason) => {

@@ -21,7 +21,7 @@ use crate::types::snapshot::{Need, Pace, SaveAbility, SnapshotMessage};
 use super::Snapshots;
 
 /// A database is given up for a snapshot only if that was verified this recently.
-const RELOAD_VERIFIED_MS: u64 = 1_000;
+pub(super) const RELOAD_VERIFIED_MS: u64 = 1_000;
 /// A snapshot that compaction does not depend on is kept this long after its last use.
 const UNUSED_MS: u64 = 30_000;
 const ADVICE_MS: u64 = 5_000;
@@ -38,6 +38,7 @@ impl Snapshots {
             self.poll_candidate(host, view);
             self.poll_adoption(host, view);
             self.poll_load(host, view);
+            self.poll_replay_mark(host, view);
             self.poll_fetch(host, view);
             self.poll_catalog(host, view);
             self.poll_scheduler(host, view);
@@ -45,6 +46,7 @@ impl Snapshots {
             self.request.poll(&self.catalog, self.policy(host).has_saver(view), view);
             self.poll_advice(host, view);
         }
+        self.poll_shortcut(host, view);
         self.successor.take_if(|_| !view.is_leader() || view.is_retired);
         self.level2.poll((&self.saver, &self.catalog), &mut self.sender, view, &mut self.out);
         self.set_paces(view);
@@ -248,7 +250,8 @@ impl Snapshots {
 
     fn poll_fetch(&mut self, host: &Host, view: &View) {
         self.receiver.poll(view, &mut self.out);
-        let next = self.policy(host).next_fetch(view);
+        let policy = self.policy(host);
+        let next = policy.next_fetch(view).or_else(|| policy.replay_fetch(view));
         let index = next.and_then(|(_, wanted)| match wanted {
             // An interrupted draft would expire while it waits.
             Wanted::Stored(id) if !self.receiver.has_data() => Some(id.index),
@@ -304,7 +307,7 @@ impl Snapshots {
             Some((to, ability)) => {
                 self.out.send(view, to, SnapshotMessage::Save(view.applied, ability));
             }
-            None => {}
+            None => self.schedule_replay_save(host, &adverts, view),
         }
         if let Some((index, ability)) =
             self.policy(host).own_save(view).filter(|_| !is_transferring)

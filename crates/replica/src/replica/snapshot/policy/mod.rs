@@ -4,9 +4,11 @@
 //! - `loading.rs`: which snapshot it fetches and loads
 //! - `rebuilding.rs`: keeps a source from which a lost replica can be rebuilt
 //! - `urgency.rs`: whether snapshots may be paced
+//! - `replay.rs`: the snapshots that only shorten a replay
 
 mod loading;
 mod rebuilding;
+mod replay;
 mod saving;
 mod urgency;
 
@@ -18,15 +20,17 @@ use super::adoption::Adoption;
 use super::backfill::Backfill;
 use super::candidate::CandidateHold;
 use super::catalog::Catalog;
-use super::context::View;
+use super::context::{ReplayView, View};
 use super::doubt::Doubt;
 use super::loader::Loader;
 use super::pacing::Pacer;
 use super::recovery::Recovery;
+use super::replay_mark::ReplayMark;
 use super::request::Request;
 use super::restart::Restart;
 use super::saver::Saver;
 use super::scheduler::Scheduler;
+use super::shortcut::Shortcut;
 use super::sources::{can_save, Sources};
 use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::Receiver;
@@ -50,6 +54,9 @@ pub struct Policy<'a> {
     pub receiver: &'a Receiver,
     pub recovery: &'a Recovery,
     pub restart: Option<&'a Restart>,
+    pub replay: &'a ReplayView,
+    pub mark: &'a ReplayMark,
+    pub shortcut: &'a Shortcut,
     pub loader: &'a Loader,
     pub backfill: &'a Backfill,
     pub adoption: Option<&'a Adoption>,
@@ -117,6 +124,7 @@ impl Policy<'_> {
             need: self.need(view),
             pin: needed_after.filter(|&index| index < view.entries_after && !view.is_stuck),
             backlog_after: view.cursor,
+            replay: self.replay_advert(view),
             adopted: None,
             // Without the entries after it, the snapshot would not let this replica take the adopter's place.
             candidate: self
@@ -161,7 +169,10 @@ impl Policy<'_> {
     }
 
     pub fn holds_delivery(&self) -> bool {
-        self.saver.is_in_callbacks() || self.loader.installing().is_some() || self.restart.is_some()
+        self.saver.is_in_callbacks()
+            || self.loader.installing().is_some()
+            || self.restart.is_some()
+            || self.shortcut.holds_delivery()
     }
 
     pub fn expects_no_submissions(&self) -> bool {

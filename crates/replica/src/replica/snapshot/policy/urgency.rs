@@ -9,7 +9,8 @@ impl Policy<'_> {
     /// `None` makes all replicas work at full speed. Speeding up only what this one waits for would
     /// not do, because a replica that is busy with a routine snapshot cannot save another.
     pub fn leeway(&self, view: &View) -> Option<Leeway> {
-        let leeway = self.pacer.leeway(self.receiver.advert(), view)?;
+        let mut leeway = self.pacer.leeway(self.receiver.advert(), view)?;
+        leeway.ms = leeway.ms.into_iter().chain(self.replay_leeway_ms(view)).min();
         let is_urgent = self.is_awaited_by_recovery(view)
             || self.is_awaited_by_operator(view)
             || self.is_delay_costly(view);
@@ -20,6 +21,7 @@ impl Policy<'_> {
         let cannot_restart = || !self.is_log_whole(view) && !self.has_restart_point(view);
         self.expects_load(view)
             || self.restart.is_some()
+            || self.shortcut.target().is_some()
             || self.is_last_database
             || self.level2.has_requests()
             || view.check.has_difference
