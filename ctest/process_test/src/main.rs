@@ -45,6 +45,7 @@ Usage: process-test list
                              [--memory | --durable] [--only FAULT] [--plain]
        process-test campaign --planted
        process-test recovery disk|memory
+       process-test recovery-times disk|memory
        process-test backups disk|memory
        process-test backup-faults disk|memory|cluster BACKUPS SEED
        process-test backup-releases disk|memory OLD_BANK OLD_COMMAND
@@ -90,6 +91,7 @@ fn run(arguments: &[&str]) -> Option<()> {
         ["campaign", "--planted"] => campaign::find_planted_bugs(),
         ["campaign", ref options @ ..] => campaign::run(campaign::Options::parse(options)?),
         ["recovery", place] => soak::recovery::run(plan.storage(storage(place)?)),
+        ["recovery-times", place] => soak::recovery_times::run(plan.storage(storage(place)?)),
         ["backups", place] => soak::backups::run(plan.storage(storage(place)?), 50),
         ["backup-faults", variant, count, seed] => {
             let (place, shards) = if variant == "cluster" { ("disk", 2) } else { (variant, 1) };

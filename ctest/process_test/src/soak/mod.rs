@@ -9,6 +9,7 @@ pub mod faults;
 pub mod first_release;
 pub mod kv;
 pub mod recovery;
+pub mod recovery_times;
 pub mod shards;
 pub mod table;
 pub mod tls_transfers;
