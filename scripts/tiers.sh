@@ -13,6 +13,7 @@ long_rust_tests=(
   long_replays::a_wiped_replica_loads_a_current_snapshot_instead_
   the_service_is_measured_
   page::the_page_
+  real_crashes::on_ramfs
   remote::table::a_cluster_
   remote::table::a_shard_with_forwards_in_the_files
 )

@@ -261,7 +261,7 @@ impl LogWriter {
         let rights = presence.check_rights();
         if let (Err(error), true) = (&rights, *had_rights) {
             let room_bytes = self.room_bytes.load(Ordering::Relaxed);
-            log::error!("{error}; this replica stops when its segment is full, after {} MB of \
+            log::error!("{error}; this replica stops when it needs a new segment, after at least {} MB of \
                  logs", room_bytes / 1_000_000);
         }
         *had_rights = rights.is_ok();

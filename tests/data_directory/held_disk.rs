@@ -89,7 +89,8 @@ fn a_sync_that_fails_is_shown_as_what_stopped_the_replica() {
     with_lines(|| {
         let files = SimulatedFiles::new();
         let node = lead(&files);
-        files.fail_sync(1);
+        let first = files.paths().into_iter().find(|it| it.ends_with("segment-0000000001.log"));
+        files.fail_sync_of(&first.unwrap());
         let port = node.port(0);
         let ticket = port.submit(b"log").unwrap();
         port.wait_settled(ticket, Instant::now() + SOON);

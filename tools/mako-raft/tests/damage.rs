@@ -1,5 +1,6 @@
 //! Damages each file of a stopped replica in turn, while only one other replica has the newest logs.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -81,14 +82,15 @@ fn shut_down(replicas: &[Replica]) {
     harness::shard::shut_down(replicas.iter().map(|(shard, _)| shard));
 }
 
-fn newest_segment(data: &Path) -> Option<PathBuf> {
+fn segments(data: &Path) -> BTreeSet<PathBuf> {
     let paths = fs::read_dir(data.join("group-0")).unwrap().map(|entry| entry.unwrap().path());
-    paths.filter(|path| path.to_string_lossy().contains("/segment-")).max()
+    paths.filter(|path| path.to_string_lossy().contains("/segment-")).collect()
 }
 
 /// In such a segment, filler follows the zeros that end the last write.
 fn writes_over_old_records(data: &Path) -> Option<()> {
-    let bytes = fs::read(newest_segment(data)?).ok()?;
+    // The last segment of a running replica is not in use yet.
+    let bytes = fs::read(segments(data).iter().nth_back(1)?).ok()?;
     let end = bytes.chunks(4096).skip(1).position(|page| page.ends_with(&[0; 64]))?;
     (end < 128 && bytes[4096 * (end + 100)..].contains(&FILLER)).then_some(())
 }
@@ -97,7 +99,7 @@ fn writes_over_old_records(data: &Path) -> Option<()> {
 /// consecutive ordinals.
 fn own_length(data: &Path, file: &Path) -> usize {
     let bytes = fs::read(file).unwrap();
-    if newest_segment(data).unwrap() != file {
+    if segments(data).last().unwrap() != file {
         return bytes.len();
     }
     let field = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().unwrap());

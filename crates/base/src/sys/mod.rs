@@ -9,6 +9,7 @@
 //! - `limits.rs`: the process's limits
 //! - `pages.rs`: taking page faults ahead of time
 //! - `python.rs`: running before a Python interpreter shuts down
+//! - `ramfs.rs`: a file system without direct I/O, for tests
 //! - `sanitizer.rs`: annotations for a host under ThreadSanitizer
 //! - `seccomp.rs`: refusing a system call, for the unit tests of several crates
 //! - `signals.rs`: the host's signal handlers, which run on the host's threads
@@ -26,6 +27,7 @@ pub mod joining;
 pub mod limits;
 pub mod pages;
 pub mod python;
+pub mod ramfs;
 pub mod sanitizer;
 pub mod seccomp;
 pub mod signals;

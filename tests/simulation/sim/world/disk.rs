@@ -7,7 +7,7 @@ use std::sync::Arc;
 use mako_raft::ids::{GroupId, MemberId, PartitionId, ProcessId, Slot};
 use mako_raft::replica::output::Write;
 use mako_raft::replica::Recovered;
-use mako_raft::storage::disk::simulated::SimulatedFiles;
+use mako_raft::storage::disk::simulated::{records_end, SimulatedFiles};
 use mako_raft::storage::disk::{DiskLog, DiskOptions, Durability, FileSystem as _, Prepare};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::storage::OlderEntries;
@@ -157,6 +157,9 @@ impl Disk {
         self.os = os;
         let segment_bytes = self.segment_bytes.unwrap_or_else(|| random.scale(8 << 10, 64 << 10));
         let options = self.options(segment_bytes, tail_bytes);
+        // A quarter of the starts meet a file system that refuses direct I/O, at once or later.
+        let (kind, writes) = (segment_bytes % 4, segment_bytes / 4 % 4);
+        self.files.limit_direct_writes((kind == 3).then_some(writes));
         let (recovered, log) =
             DiskLog::open(Path::new(DIRECTORY), options, Arc::new(self.files.clone())).or_else(
                 |error| {
@@ -498,11 +501,7 @@ impl Disk {
     pub fn lose_tail(&mut self, random: &mut Random) -> Option<bool> {
         let path = self.paths("segment-").into_iter().max()?;
         let mut bytes = self.files.contents(&path)?;
-        // A reused segment has old records after its own.
-        let synced = self.files.contents(&Path::new(DIRECTORY).join("SYNCED"));
-        let offset = synced.and_then(|it| it.get(12..16)?.try_into().ok());
-        let used = offset.map_or(u32::MAX, u32::from_le_bytes) as usize;
-        let last = bytes.iter().take(used).rposition(|&byte| byte != 0);
+        let last = bytes.iter().take(records_end(&bytes)).rposition(|&byte| byte != 0);
         let (length, end) = (bytes.len(), last.filter(|&end| end > 4096)?);
         bytes.truncate(random.within(4096, end as u64) as usize);
         if random.chance(500) {

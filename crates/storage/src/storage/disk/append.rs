@@ -14,7 +14,7 @@ use super::growth::{self, SegmentLengths};
 use super::index::LogIndex;
 use super::integrity::Mark;
 use super::directory::meta::{self, Meta};
-use super::prepare::{Preparer, Workshop};
+use super::prepare::Preparer;
 use super::directory::presence::Presence;
 use super::reader::{Reader, Shared};
 use super::record::{
@@ -24,6 +24,8 @@ use super::room::RoomLeft;
 use super::recovery::{self, Checkpoint, Found};
 use super::segment::{self, Segment, RECORDS_START};
 use super::spares::Spares;
+use super::upkeep::Upkeep;
+use super::workshop::Workshop;
 use super::{DiskOptions, Durability, Prepare};
 use crate::ids::{Level, MemberId, ProcessId};
 use crate::types::members::ShardId;
@@ -34,6 +36,7 @@ use crate::types::durable::Write;
 use crate::types::host_state::KeptState;
 use crate::storage::snapshot::SnapshotStore;
 use crate::storage::OlderEntries;
+use crate::sys::aligned::HUGE_PAGE_BYTES;
 
 /// Left free at a segment's end for the marks that the log goes on elsewhere, or was closed.
 const RESERVE_BYTES: u64 = 2 * HEADER_BYTES as u64;
@@ -60,8 +63,9 @@ pub struct DiskLog {
     shared: Arc<Shared>,
     snapshots: SnapshotStore,
     spares: Spares,
-    /// Declared before the lock: its thread ends before another process may open the directory.
+    /// Declared before the lock: their threads end before another process may open the directory.
     preparer: Preparer,
+    upkeep: Upkeep,
     meta: Meta,
     /// `META` as this opening wrote it. Held open: a file that is put in its place can't get its number.
     meta_file: (PathBuf, Arc<dyn LogFile>),
@@ -160,17 +164,21 @@ impl DiskLog {
         let lengths = SegmentLengths::recover(options.segment_bytes, (found.first_segment, found.segment.number), length)?;
         let workshop = Workshop { spare_bytes: lengths.of(found.segment.number + 1), ..workshop };
         let preparer = Preparer::start(workshop, options.prepare, found.segment.number + 1)?;
+        let mut upkeep = Upkeep::start(&shared.directory, spares.clone(), preparer.room_left().clone(), options.prepare)?;
         if found.first_segment > 1 {
-            preparer.remove_before(found.first_segment, 0);
+            upkeep.remove_before(found.first_segment, 0);
         }
         let mut appender = Appender::new(options.segment_bytes);
         appender.seek(&*found.segment.file, found.end).map_err(|e| DiskError::io("read", &found.segment.path, e))?;
+        // The recovery has cached the end in large pages, and each small write would make a whole one dirty.
+        found.segment.file.forget(found.end - found.end % HUGE_PAGE_BYTES as u64..found.segment.length()?);
         let log = DiskLog {
             appender,
             shared,
             snapshots,
             spares,
             preparer,
+            upkeep,
             meta,
             meta_file,
             files,
@@ -230,16 +238,11 @@ impl DiskLog {
     /// Records outside the log how far it is synced, so that a later loss of its end is noticed. Call it about once a second.
     /// It does not wait for the disk.
     pub fn mark_synced(&mut self) {
-        if self.poisoned.is_none() {
-            self.write_synced(false);
-        }
-    }
-
-    fn write_synced(&mut self, waits: bool) {
         // A segment that was extended for a large record may not have that length on the disk yet.
         let is_synced = self.synced == Position { segment: self.segment.number, offset: self.offset as u32 };
         let segment_bytes = if is_synced { self.segment.length().unwrap_or(0) } else { 0 };
-        if self.ordinal > 0 && self.synced > self.marked && self.preparer.mark(Mark { synced: self.synced, segment_bytes }, waits) {
+        if self.poisoned.is_none() && self.ordinal > 0 && self.synced > self.marked {
+            self.upkeep.mark(Mark { synced: self.synced, segment_bytes });
             self.marked = self.synced;
         }
     }
@@ -287,7 +290,7 @@ impl DiskLog {
     /// [`Durability::Fsync`] everything is durable then, writes that did not ask for it included.
     pub fn close(mut self) -> Result<(), DiskError> {
         self.guarded(|log| {
-            log.look_at_sealed()?;
+            log.look_at_sealed(true)?;
             if log.ordinal == 0 || log.closed {
                 return Ok(());
             }
@@ -298,7 +301,7 @@ impl DiskLog {
             log.closed = true;
             log.sync_if(sync)
         })?;
-        self.write_synced(true);
+        self.mark_synced();
         Ok(())
     }
 
@@ -324,7 +327,7 @@ impl DiskLog {
     }
 
     fn try_append(&mut self, writes: &[Write]) -> Result<(), DiskError> {
-        self.look_at_sealed()?;
+        self.look_at_sealed(false)?;
         let known = self.membership.clone();
         for write in writes {
             self.check(write)?;
@@ -357,8 +360,9 @@ impl DiskLog {
         self.flush(&mut encoder)?;
         self.buffer = encoder.into_buffer();
         self.buffer.shrink_to(BUFFER_KEEP_BYTES);
-        let must_sync = writes.iter().any(|write| write.must_sync);
+        let must_sync = writes.iter().any(|write| write.must_sync) || placed.iter().any(|record| record.log_start.is_some());
         self.sync_if(must_sync && self.options.durability == Durability::Fsync)?;
+        self.look_at_sealed(false)?;
         if !placed.is_empty() {
             publish(&mut self.shared.index.write(), &placed);
         }
@@ -371,7 +375,7 @@ impl DiskLog {
                 self.checkpoints.clear();
                 self.first_segment = segment;
                 self.shared.close_before(segment);
-                self.preparer.remove_before(segment, 0);
+                self.upkeep.remove_before(segment, 0);
             }
         }
         writes.iter().filter_map(|write| write.cut).for_each(|index| self.cut(index.0));
@@ -400,7 +404,7 @@ impl DiskLog {
         // The next compaction is due after as many segments as lie between two checkpoints.
         let spares_wanted = self.checkpoints.get(1).map_or(0, |next| (next.segment - segment) as usize);
         match self.snapshots.ensure_state_file() {
-            Ok(()) => self.preparer.remove_before(segment, spares_wanted),
+            Ok(()) => self.upkeep.remove_before(segment, spares_wanted),
             Err(reason) => log::warn!("old segments stay until the next compaction: {reason}"),
         }
     }
@@ -489,16 +493,16 @@ impl DiskLog {
     fn place<'a>(&mut self, encoder: &mut Encoder<'a>, body: &Body<'a>) -> Result<Position, DiskError> {
         let bytes = body.record_bytes() + RESERVE_BYTES;
         if body.log_start.is_some() || self.offset + encoder.bytes() + bytes > self.capacity {
-            self.flush(encoder)?;
-            if self.offset > RECORDS_START {
-                self.roll()?;
+            if self.offset + encoder.bytes() > RECORDS_START {
+                self.roll(encoder)?;
             }
             self.grow_to(self.offset + bytes)?;
         }
         let offset = self.offset + encoder.bytes();
         encoder.record(self.next_place(offset), body);
         self.closed = false;
-        if body.log_start.is_some() {
+        // Otherwise the sync at the end of the append covers it.
+        if body.log_start.is_some() && self.options.durability == Durability::Os {
             self.flush(encoder)?;
             self.sync_if(true)?;
         }
@@ -511,10 +515,11 @@ impl DiskLog {
         Place { salt, offset, synced, ordinal, opening }
     }
 
-    /// Learns which full segments were synced meanwhile, or that one could not be.
-    fn look_at_sealed(&mut self) -> Result<(), DiskError> {
-        let sealed = self.preparer.sealed()?;
-        self.synced = self.synced.max(Position { segment: sealed + 1, offset: RECORDS_START as u32 });
+    /// Learns whether the segment before this one has been synced, or could not be.
+    fn look_at_sealed(&mut self, waits: bool) -> Result<(), DiskError> {
+        if self.preparer.is_sealed(waits)? {
+            self.synced = self.synced.max(Position { segment: self.segment.number, offset: RECORDS_START as u32 });
+        }
         Ok(())
     }
 
@@ -564,27 +569,26 @@ impl DiskLog {
         self.segment.sync()?;
         self.preparer.wrote(self.unsynced_bytes);
         self.unsynced_bytes = 0;
-        self.synced = Position { segment: self.segment.number, offset: self.offset as u32 };
+        self.look_at_sealed(self.options.durability == Durability::Fsync)?;
+        if self.synced.segment == self.segment.number {
+            self.synced.offset = self.offset as u32;
+        }
         Ok(())
     }
 
-    /// Goes on in the next segment, which is ready and durable before this one says so.
-    fn roll(&mut self) -> Result<(), DiskError> {
+    /// Writes what is gathered, and continues in the next segment, which is durable before this one says so. The two are
+    /// synced at the same time. If only the later one survives a crash, nothing in it was acknowledged.
+    fn roll(&mut self, encoder: &mut Encoder<'_>) -> Result<(), DiskError> {
+        self.look_at_sealed(true)?;
+        let end = self.offset + encoder.bytes();
         self.lengths.forget_before(self.first_segment);
-        let spare_bytes = self.lengths.roll(self.segment.number, self.offset);
-        let next = self.preparer.take(self.segment.number + 1, spare_bytes)?;
-        self.write_mark(Kind::Rolled)?;
-        let start = Position { segment: next.number, offset: RECORDS_START as u32 };
+        let spare_bytes = self.lengths.roll(self.segment.number, end);
+        let next = self.preparer.take(self.segment.number + 1)?;
+        encoder.record(self.next_place(end), &Body::mark(Kind::Rolled));
+        self.flush(encoder)?;
         self.appender.seek(&*next.file, RECORDS_START).map_err(|e| DiskError::io("read", &next.path, e))?;
         let full = std::mem::replace(&mut self.segment, next);
-        if self.options.durability == Durability::Fsync {
-            full.sync()?;
-            full.forget();
-            self.synced = start;
-        } else {
-            self.preparer.sync_later(full);
-            self.look_at_sealed()?;
-        }
+        self.preparer.seal(full, spare_bytes);
         self.unsynced_bytes = 0;
         self.offset = RECORDS_START;
         self.forgotten = 0;
@@ -713,9 +717,10 @@ fn meta_and_log(
 /// The log of a new directory, and `META` as it is from then on.
 fn first_segment(workshop: &Workshop, options: &DiskOptions, meta: &Meta) -> Result<Found, DiskError> {
     let filled = options.durability == Durability::Fsync && options.prepare == Prepare::InBackground;
-    let segment = if filled { workshop.make_filled(1)? } else { workshop.make(1)? };
+    let mut empty = workshop.make(1)?;
+    while filled && empty.fill()? {}
     meta.write(&workshop.directory)?;
-    Ok(Found::nothing(segment))
+    Ok(Found::nothing(empty.into_segment()))
 }
 
 /// What the replica is told.

@@ -98,7 +98,7 @@ impl Obsolete {
 
     /// Removes one of them; false where none is left.
     pub fn remove_one(&mut self, spares: &Spares) -> bool {
-        // One file at a time, because the next segment may be waiting for this thread.
+        // One file at a time, because a mark or a shutdown may be waiting for this thread.
         if !self.numbers.is_empty() && spares.delete_excess(self.spares_wanted) {
             return true;
         }

@@ -11,6 +11,7 @@
 //!                           process, group, its partitions, how often it was opened: 0 until there is a segment
 //! segment-0000000001.log    records from byte 4096 on, up to `segment_bytes`; a larger record has a
 //! segment-0000000002.log    segment of its own, longer than the others
+//! segment-0000000003.log    while the log is open, the next segment waits empty (`prepare.rs`)
 //! spare.log                 is to become the next segment
 //! spare-0000000001.log      a compacted segment that waits to be reused (`spares.rs`)
 //! SYNCED                    how far the log is known to be synced (`integrity/mark.rs`)
@@ -30,6 +31,7 @@
 
 mod append;
 pub(super) mod appender;
+mod background;
 mod beginning;
 mod directory;
 pub mod error;
@@ -50,6 +52,8 @@ mod spares;
 pub mod survey;
 #[cfg(test)]
 mod tests;
+mod upkeep;
+mod workshop;
 mod write_rate;
 
 use crate::ids::{GroupId, PartitionId, ProcessId};

@@ -18,6 +18,8 @@ use parking_lot::{Mutex, MutexGuard};
 use rustix::io::Errno;
 
 use super::files::{FileIdentity, FileSystem, LockError, LockGuard, LogFile, OpenDirectory, OpenMode, BLOCK_BYTES};
+use super::record::Header;
+use super::segment::RECORDS_START;
 
 /// What a disk writes all of or nothing of.
 pub const SECTOR_BYTES: usize = 512;
@@ -370,6 +372,16 @@ impl Contents {
             }
         }
     }
+}
+
+/// Where the records end in the bytes of a segment, without those of its earlier uses. Tests of `SYNCED` must not ask that file.
+pub fn records_end(segment: &[u8]) -> usize {
+    let salt = u64::from_le_bytes(segment[16..24].try_into().expect("eight bytes"));
+    let mut end = RECORDS_START as usize;
+    while let Ok(Some(header)) = Header::parse(segment.get(end..).unwrap_or_default(), salt, end as u64) {
+        end += header.record_bytes() as usize;
+    }
+    end
 }
 
 /// A write as parts of sectors.

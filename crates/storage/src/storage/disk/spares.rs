@@ -69,11 +69,10 @@ impl Spares {
 
     /// Gives a spare this name. Returns false if there is none.
     pub(super) fn take(&self, name: &str) -> Result<bool, DiskError> {
-        if self.bytes() > 0 {
-            // After a power cut, the file must not return as its former segment with other contents.
-            self.directory.sync()?;
-        }
         while let Some(number) = self.pop() {
+            // After a power cut, the file must not return as its former segment with other contents.
+            // Another thread may have retired it just now.
+            self.directory.sync().inspect_err(|_| self.numbers.lock().push(number))?;
             let spare = segment::spare_name(number);
             // Only now, because no reader can open it any more.
             let is_free = self.open_if_suitable(&spare).is_some_and(|file| file.is_unshared());

@@ -80,6 +80,7 @@ fn two_lives(script: u64, stop: u64, tear: u64) -> bool {
     let files = SimulatedFiles::new();
     let mut writer = writer_of(script);
     let mut run = Run { handed: Vec::new(), durable: 0 };
+    files.limit_direct_writes([None, None, None, Some(0), Some(3)][script as usize % 5]);
     files.stop_at(stop);
     let finished = run.append(&files, &mut writer, 12).is_ok();
     files.crash(tear);

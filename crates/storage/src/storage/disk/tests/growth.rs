@@ -33,6 +33,7 @@ fn segments_double_up_to_their_full_length_and_the_size_of_the_log_stays_true() 
                 assert!(size.abs_diff(index * (255 << 10)) < MIB / 2, "{size} at entry {index}");
             }
         }
+        drop(log);
         assert_eq!(segment_mib(&files), [1, 2, 4, 5, 5]);
     }
 }

@@ -3,10 +3,13 @@
 mod checkpoints;
 mod crashes;
 mod damage;
+mod direct;
 mod failures;
 mod growth;
 mod log_starts;
 pub(super) mod model;
+mod real_crashes;
 mod real_files;
+mod rolls;
 mod round_trips;
 mod spares;

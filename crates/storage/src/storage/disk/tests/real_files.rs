@@ -181,8 +181,7 @@ fn an_open_log_knows_whether_a_restart_would_find_it() {
     std::fs::remove_dir_all(&directory).unwrap();
     std::fs::rename(&elsewhere, &directory).unwrap();
     assert_eq!(check(&log), Ok(()), "it is back");
-    let segments = || std::fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path());
-    let last = segments().filter(|path| path.to_string_lossy().contains("segment-")).max().expect("there are segments");
+    let [_, (last, _)] = log.presence().unwrap().known;
     std::fs::remove_file(&last).unwrap();
     assert!(gone(&log).contains(&format!("{} is gone", last.file_name().unwrap().display())), "{}", gone(&log));
 }

@@ -146,9 +146,6 @@ fn optional_files_that_are_deleted_are_created_again() {
     let open = || DiskLog::open(place.path(), options.clone(), Arc::new(RealFiles)).unwrap().1;
     let mut log = write_spans(open(), 2);
     for number in 2..5 {
-        while !place.path().join("spare.log").exists() {
-            std::thread::yield_now();
-        }
         for file in fs::read_dir(place.path()).unwrap().map(Result::unwrap) {
             let name = file.file_name().into_string().unwrap();
             if ["spare", "SYNCED", "LOCK"].iter().any(|it| name.starts_with(it)) {
