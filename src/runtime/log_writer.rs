@@ -10,6 +10,8 @@
 //! With one small log at a time that costs two wake-ups per log on each replica. So while the disk is
 //! quick ([`DiskPace`]) and nothing is queued, the loop writes by itself. Only the loop gives writes, and it
 //! writes by itself only when the thread has finished all it was given: the order is that of giving.
+//!
+//! On a long link, the replica lets writes wait for later ones (`replica/timing/sync_schedule.rs`).
 
 mod disk_pace;
 
@@ -19,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use crate::ids::{GroupId, ProcessId};
 use crate::replica::output::Write;
-use crate::storage::disk::{DiskError, DiskLog, RoomLeft};
+use crate::storage::disk::{DiskError, DiskLog, Durability, RoomLeft};
 use crate::types::histogram::{Durations, Histogram};
 use crate::types::members::ShardId;
 
@@ -32,6 +34,9 @@ use super::threads::wakeup::Wakeup;
 const HERE_BYTES_MAX: u64 = 16 << 10;
 /// More than a record takes beside the payloads of its entries, for each write and for each entry.
 const RECORD_OVERHEAD_BYTES: u64 = 256;
+
+/// The deadlines of writes that share a sync differ by the lengths of their turns, which is no reason to wake the thread.
+const DUE_SLACK: Duration = Duration::from_micros(500);
 
 /// So long a thread that is to end goes on writing what is queued, and the batch that it is at. Nothing of it was acknowledged.
 const STOP_PATIENCE: Duration = Duration::from_millis(500);
@@ -49,6 +54,7 @@ enum Woken {
 /// The loop's and the thread's side of a group's durable log.
 pub(super) struct LogWriter {
     group: GroupId,
+    durability: Durability,
     /// Empty once the log is closed.
     disk: Mutex<Option<DiskLog>>,
     /// A write has failed: the log is not closed in good order.
@@ -71,6 +77,8 @@ pub(super) struct LogWriter {
 #[derive(Default)]
 struct WriterQueue {
     writes: Vec<Write>,
+    /// When the thread has to take them. `None` if there are none.
+    due: Option<Instant>,
     sleeping: bool,
     /// Since when the thread is to end.
     stopping: Option<Instant>,
@@ -80,6 +88,7 @@ impl LogWriter {
     pub(super) fn new(group: GroupId, disk: DiskLog) -> Self {
         Self {
             group,
+            durability: disk.durability(),
             room_bytes: AtomicU64::new(disk.room_bytes()),
             log_bytes: AtomicU64::new(disk.bytes_since_checkpoint()),
             room_left: disk.room_left(),
@@ -109,14 +118,29 @@ impl LogWriter {
         &self.room_left
     }
 
+    /// Whether writes are synced. Otherwise they gain nothing by waiting for each other.
+    pub(super) fn syncs(&self) -> bool {
+        self.durability == Durability::Fsync
+    }
+
     /// Loop: queues `writes` in order for the thread and leaves an empty vector.
     pub(super) fn push(&self, writes: &mut Vec<Write>) {
+        self.push_within(writes, Duration::ZERO);
+    }
+
+    /// Loop: the same, but they wait for `delay`, unless another write is due or the thread is stopped before that.
+    pub(super) fn push_within(&self, writes: &mut Vec<Write>, delay: Duration) {
         if writes.is_empty() {
             return;
         }
         self.note_given(writes);
+        let due = Instant::now() + delay;
         let mut queue = locked(&self.queue);
         queue.writes.append(writes);
+        if queue.due.is_some_and(|known| known <= due + delay.min(DUE_SLACK)) {
+            return;
+        }
+        queue.due = Some(due);
         let wake = std::mem::take(&mut queue.sleeping);
         drop(queue);
         if wake {
@@ -312,11 +336,15 @@ impl LogWriter {
         }
     }
 
-    /// Takes all that is queued; waits for it until `deadline`.
+    /// Takes all that is queued once it is due; waits for that until `deadline`.
     fn wait_writes(&self, taken: &mut Vec<Write>, deadline: Instant) -> Woken {
         let mut queue = locked(&self.queue);
-        while queue.writes.is_empty() && queue.stopping.is_none() {
-            let left = deadline.saturating_duration_since(Instant::now());
+        while queue.stopping.is_none() {
+            let now = Instant::now();
+            if queue.due.is_some_and(|due| due <= now) {
+                break;
+            }
+            let left = queue.due.map_or(deadline, |due| due.min(deadline)).saturating_duration_since(now);
             if left.is_zero() {
                 return Woken::Time;
             }
@@ -324,6 +352,7 @@ impl LogWriter {
             queue = self.arrived.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
             queue.sleeping = false;
         }
+        queue.due = None;
         std::mem::swap(&mut queue.writes, taken);
         if taken.is_empty() { Woken::Stop } else { Woken::Writes }
     }

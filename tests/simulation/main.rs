@@ -9,6 +9,7 @@ mod bank;
 mod careless;
 mod cluster;
 mod dropped_links;
+mod grouped_syncs;
 mod histories;
 mod lasting_faults;
 mod loaded_links;

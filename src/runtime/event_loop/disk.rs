@@ -4,6 +4,7 @@
 //! itself, which saves two wake-ups. All other writes go to the log writer's thread.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::watch::Watch;
 use crate::replica::output::Write;
@@ -28,9 +29,16 @@ impl Disk {
     }
 
     /// Takes the writes of a turn. `is_quiet` says whether the loop has time to make them.
-    pub fn take(&mut self, writes: &mut Vec<Write>, is_quiet: impl FnOnce() -> bool) {
+    pub fn take(
+        &mut self,
+        writes: &mut Vec<Write>,
+        delay_us: u64,
+        is_quiet: impl FnOnce() -> bool,
+    ) {
         debug_assert!(self.held.is_empty(), "every turn ends with `write_held`");
-        if !writes.is_empty() && self.writer.suits_here(writes) && is_quiet() {
+        if delay_us > 0 && self.writer.syncs() {
+            self.writer.push_within(writes, Duration::from_micros(delay_us));
+        } else if !writes.is_empty() && self.writer.suits_here(writes) && is_quiet() {
             self.held.append(writes);
         } else {
             self.writer.push(writes);

@@ -208,10 +208,12 @@ impl Ports for GroupPorts<'_> {
         disk.writer().set_owner(shard, *me).map_err(|error| error.to_string())
     }
 
-    fn write(&mut self, writes: &mut Vec<Write>) {
+    fn write(&mut self, writes: &mut Vec<Write>, delay_us: u64) {
         let Surroundings { disk, partitions, .. } = &mut *self.group;
         match disk {
-            Some(disk) => disk.take(writes, || self.may_write && !partitions.has_queued_logs()),
+            Some(disk) => {
+                disk.take(writes, delay_us, || self.may_write && !partitions.has_queued_logs())
+            }
             None => debug_assert!(writes.is_empty(), "only a durable replica writes"),
         }
     }

@@ -136,6 +136,26 @@ fn writes_of_the_loop_and_of_the_thread_reach_the_disk_in_the_order_of_giving() 
 }
 
 #[test]
+fn delayed_writes_share_a_sync_when_one_of_them_is_due_or_the_writer_stops() {
+    const HOUR: Duration = Duration::from_secs(3_600);
+    let files = SimulatedFiles::new();
+    let writer = LogWriter::new(GroupId(0), open_in(&SimulatedFiles::new(), 1 << 20).1);
+    writer.push_within(&mut vec![membership_write()], HOUR);
+    assert!(matches!(writer.wait_writes(&mut Vec::new(), Instant::now()), Woken::Time));
+
+    let bench = Bench::new(&files);
+    for (id, delay) in [(2, Duration::ZERO), (4, Duration::from_millis(5))] {
+        bench.writer.push_within(&mut vec![write(id, 10)], HOUR);
+        bench.writer.push_within(&mut vec![write(id + 1, 10)], delay);
+        bench.wait_idle();
+    }
+    bench.writer.push_within(&mut vec![write(6, 10)], HOUR);
+    bench.end();
+    files.crash(1);
+    assert_eq!(entries_of(&files), [2, 3, 4, 5, 6]);
+}
+
+#[test]
 fn the_loop_writes_nothing_by_itself_while_the_thread_has_something_left() {
     let files = SimulatedFiles::new();
     // No thread takes anything from this one.

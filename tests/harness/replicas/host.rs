@@ -114,7 +114,7 @@ impl Ports for Process {
         (!may_wait).then(|| self.intake.pop_front()).flatten()
     }
 
-    fn write(&mut self, writes: &mut Vec<Write>) {
+    fn write(&mut self, writes: &mut Vec<Write>, _: u64) {
         self.writes.append(writes);
     }
 

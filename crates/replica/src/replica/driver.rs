@@ -43,7 +43,8 @@ pub trait Ports {
     fn prepare_writes(&mut self) -> Result<(), String> {
         Ok(())
     }
-    fn write(&mut self, writes: &mut Vec<Write>);
+    /// The writes may wait this long to share a sync with later ones, unless one of those is due.
+    fn write(&mut self, writes: &mut Vec<Write>, delay_us: u64);
     fn send(&mut self, replica: &mut Replica, messages: &mut Vec<(ProcessId, PeerMessage)>);
     /// Keeps the item for its apply worker, which gets it after the events of this turn.
     fn stage(&mut self, item: WorkItem);
@@ -178,7 +179,9 @@ impl Driver {
     }
 
     fn carry_out(&mut self, replica: &mut Replica, ports: &mut impl Ports, outputs: &mut Outputs) {
+        let mut delay_us = 0;
         if !outputs.writes.is_empty() {
+            delay_us = replica.schedule_sync(&outputs.writes);
             outputs.events.extend(ports.prepare_writes().err().map(Event::Fatal));
         }
         if let Some(at) = outputs.events.iter().position(|event| matches!(event, Event::Fatal(_))) {
@@ -186,7 +189,7 @@ impl Driver {
             let fatal = outputs.events.swap_remove(at);
             *outputs = Outputs { events: vec![fatal], ..Outputs::default() };
         }
-        ports.write(&mut outputs.writes);
+        ports.write(&mut outputs.writes, delay_us);
         ports.send(replica, &mut outputs.messages);
         for item in outputs.deliveries.drain(..) {
             ports.stage(item);

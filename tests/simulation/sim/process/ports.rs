@@ -115,7 +115,10 @@ impl Ports for SimulatedPorts<'_> {
         self.threads.intakes.take(intake, may_wait, self.cx)
     }
 
-    fn write(&mut self, writes: &mut Vec<Write>) {
+    fn write(&mut self, writes: &mut Vec<Write>, delay_us: u64) {
+        if !writes.is_empty() {
+            self.threads.write_within(delay_us, self.cx);
+        }
         self.is_feeding = false;
         self.outputs.writes.append(writes);
     }

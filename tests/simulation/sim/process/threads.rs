@@ -31,6 +31,8 @@ pub enum Thread {
     /// The event loop, woken by an input.
     EventLoop,
     LogWriter,
+    /// Ends the log writer's wait for further writes.
+    SyncTimer,
     Store,
     Notifier,
     Compressor,
@@ -79,6 +81,8 @@ pub struct Threads {
     pub writing: u64,
     pub persisted: u64,
     reported_write: u64,
+    /// When the log writer has to take the queued writes.
+    pub write_due_us: Option<u64>,
     /// What the Raft log on disk has taken since its last checkpoint.
     pub log_bytes: Option<u64>,
     /// How far the host's own files reach, if the replica does not know that yet.
@@ -113,6 +117,7 @@ impl Threads {
             writing: 0,
             persisted: 0,
             reported_write: 0,
+            write_due_us: None,
             log_bytes: None,
             host_files: Vec::new(),
         }
@@ -219,6 +224,11 @@ impl Threads {
         self.results.snapshots.push(event);
     }
 
+    pub(super) fn write_within(&mut self, delay_us: u64, cx: &Context) {
+        let due_us = cx.now() + if cx.plan.has(Feature::Unsynced) { 0 } else { delay_us };
+        self.write_due_us = Some(self.write_due_us.map_or(due_us, |it| it.min(due_us)));
+    }
+
     pub(super) fn report_disk(&mut self, replica: &mut Replica) {
         if self.persisted > self.reported_write {
             self.reported_write = self.persisted;
@@ -249,7 +259,10 @@ impl Threads {
             || self.host.bank().is_some_and(|it| it.teller.has_requests());
         let has_disk = !defects.is_disk_hung;
         self.wake(self.needs_turn, Thread::EventLoop, defects, cx);
-        self.wake(has_disk && self.persisted < self.last_write, Thread::LogWriter, defects, cx);
+        let is_grouping = self.write_due_us.is_some_and(|it| it > cx.now());
+        self.wake(is_grouping, Thread::SyncTimer, defects, cx);
+        let has_writes = self.persisted < self.last_write && !is_grouping;
+        self.wake(has_disk && has_writes, Thread::LogWriter, defects, cx);
         self.wake(has_disk && self.applier.next_task().is_some(), Thread::Store, defects, cx);
         self.wake(self.is_notified || self.running_call().is_some(), Thread::Notifier, defects, cx);
         self.wake(self.intakes.is_compressing(), Thread::Compressor, defects, cx);
@@ -291,8 +304,9 @@ impl Threads {
             Thread::Timer | Thread::EventLoop => {
                 (0, if self.host.bank().is_some() { 300 } else { 60 })
             }
+            Thread::SyncTimer => return self.write_due_us.map_or(0, |it| it - cx.now()),
             Thread::LogWriter => {
-                self.writing = self.last_write;
+                (self.writing, self.write_due_us) = (self.last_write, None);
                 (20 + defects.disk_delay_us, cx.plan.disk_us + defects.disk_delay_us)
             }
             Thread::Store => (20, 2 * cx.plan.disk_us),
@@ -327,6 +341,7 @@ impl Threads {
         let Self { host, intakes, applier, results, .. } = self;
         match thread {
             Thread::Notifier => return self.run_notifier(cx),
+            Thread::SyncTimer => {}
             Thread::Compressor => intakes.compress_one(cx),
             Thread::Promises => {
                 host.bank_mut().expect("only the bank has a timer").run_timer(intakes, cx)

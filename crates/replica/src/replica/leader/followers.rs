@@ -204,7 +204,8 @@ impl Followers<'_> {
         if commit == node.last_index() && hidden_successor.is_none() && !withholds_entries() {
             return None;
         }
-        let mut ready = Vec::from_iter(node.is_written().then_some(self.view.config.me));
+        let mut ready =
+            Vec::from_iter((!node.next_commit_awaits_disk()).then_some(self.view.config.me));
         let mut arrived_bytes = Vec::new();
         for Voter { process, matched, .. } in self.voters() {
             let Some(peer) = self.view.peers.get(process) else { continue };

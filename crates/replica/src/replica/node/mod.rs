@@ -380,6 +380,12 @@ impl Node {
         self.raw.raft.election_elapsed
     }
 
+    /// The next entry to commit is not on this member's disk. Later ones may only be waiting to share a sync.
+    pub fn next_commit_awaits_disk(&self) -> bool {
+        let log = &self.raw.raft.raft_log;
+        log.persisted <= log.committed && !self.is_written()
+    }
+
     /// All that this member has is on its disk.
     pub fn is_written(&self) -> bool {
         let log = &self.raw.raft.raft_log;

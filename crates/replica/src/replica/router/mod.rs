@@ -87,6 +87,7 @@ use super::timing::link_monitor::LinkMonitor;
 use super::timing::marks::Marks;
 use super::timing::own_progress::OwnProgress;
 use super::timing::replay_meter::ReplayMeter;
+use super::timing::sync_schedule::SyncSchedule;
 use super::transfer::{Drain, Setbacks, Transfer, TransferRequests};
 
 /// Facts about this start of the process.
@@ -159,6 +160,7 @@ pub struct Replica {
     setbacks: Setbacks,
     drain: Drain,
     disk: DiskMonitor,
+    syncs: SyncSchedule,
     callbacks: CallbackMonitor,
     own_progress: OwnProgress,
     replay_meter: ReplayMeter,
@@ -220,6 +222,7 @@ impl Replica {
             transfer: Transfer::default(),
             setbacks: Setbacks::default(),
             drain: Drain::default(),
+            syncs: SyncSchedule::default(),
             disk: DiskMonitor::new(config.timing.tick_ms),
             callbacks: CallbackMonitor::default(),
             own_progress: OwnProgress::default(),

@@ -11,12 +11,13 @@ use crate::replica::logs::dispatcher::{Content, Pass};
 use crate::replica::logs::outbox::{Decided, Outbox};
 use crate::replica::message::PeerMessage;
 use crate::replica::node::{Applying, Node};
-use crate::replica::output::{Event, Outputs, Severity, WorkItem};
+use crate::replica::output::{Event, Outputs, Severity, WorkItem, Write};
 use crate::replica::payload::implied_level;
 use crate::replica::phase::Phase;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot;
+use crate::replica::timing::sync_schedule;
 use crate::storage::memory::ENTRY_OVERHEAD_BYTES;
 use crate::types::snapshot::DatabaseState;
 
@@ -95,6 +96,16 @@ impl Replica {
             || self.replays_locally()
             || self.dispatcher.lags()
             || self.host.is_undoing()
+    }
+
+    /// Assigns the writes of this turn to a sync, and returns the microseconds until it is due.
+    pub(in crate::replica) fn schedule_sync(&mut self, writes: &[Write]) -> u64 {
+        let is_routine = !self.incarnation.is_shutting_down && !self.transfer.is_active();
+        let node = self.node().filter(|_| is_routine);
+        let interval_us = node.map_or(0, |node| sync_schedule::interval_us(node, &self.peers));
+        // What waits here must not use up the leader's window.
+        let bytes_max = self.config.limits.window_min_bytes / 4;
+        self.syncs.delay_us(writes, interval_us, bytes_max, self.clock.moment())
     }
 
     fn flush(&mut self, out: &mut Outputs) {

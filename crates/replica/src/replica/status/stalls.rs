@@ -47,7 +47,7 @@ pub fn diagnose(view: &View) -> Vec<Stall> {
             let usual = "does not acknowledge entries; check its disk, callbacks and network";
             let mut stalls: Vec<Stall> =
                 lagging_voters(node).map(|it| follower(view, it.process, usual)).collect();
-            if !node.is_written() {
+            if node.next_commit_awaits_disk() {
                 stalls.extend(own("is waiting for its disk"));
             }
             stalls

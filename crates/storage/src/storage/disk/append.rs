@@ -259,6 +259,11 @@ impl DiskLog {
         self.lengths.total(from, self.segment.number) + self.offset
     }
 
+    /// What an acknowledged write has survived.
+    pub fn durability(&self) -> Durability {
+        self.options.durability
+    }
+
     /// How much is left for it.
     pub fn room_left(&self) -> Arc<RoomLeft> {
         self.preparer.room_left().clone()
