@@ -140,8 +140,8 @@ fn a_log_start_that_the_system_drops_from_memory_while_it_is_read_brings_the_old
         let files = SimulatedFiles::new();
         let (_, mut log) = open(&files).unwrap();
         log.append(&twenty_entries()).unwrap();
-        // Behind those of `META`, the full segment and the header of the next one.
-        files.fail_sync(4);
+        // After those of `META` and of the next segment's header.
+        files.fail_sync(3);
         log.append(&[log_start_write(50, 60, 2, vec![])]).unwrap_err();
         files.kill_process();
         files.drop_pages_at_read(nth);
