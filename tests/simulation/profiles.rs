@@ -101,7 +101,7 @@ fn long_replays_lead_to_saves_and_shortcuts() {
     let mut missing = vec![Count::ReplaySave, Count::Shortcut];
     for seed in 0..100 {
         let request = Request::new(seed, Profile::Replaced)
-            .tuned("snapshots,long-replays,slow-callbacks", "small-log,trimming");
+            .tuned("snapshots,long-replays,slow-callbacks,slow-replay", "small-log,trimming");
         let coverage = passed(run(request, Detail::Nothing)).coverage;
         missing.retain(|&it| coverage.of(it) == 0);
         if missing.is_empty() {
