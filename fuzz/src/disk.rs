@@ -20,6 +20,7 @@ const RECORDS_START: usize = 4096;
 const HEADER_BYTES: usize = 40;
 const DAMAGE_MAX: usize = 32;
 const LOG_START_FROM: u8 = 192;
+const WITH_CHECKPOINTS: std::ops::Range<u8> = 152..160;
 
 #[derive(Arbitrary, Debug)]
 enum Damage {
@@ -35,6 +36,7 @@ enum Damage {
 struct Life {
     /// How many; from `LOG_START_FROM` on the second of them is a log start.
     writes: u8,
+    /// Within `WITH_CHECKPOINTS`, each write is followed by a light checkpoint, and a compaction at the one before it.
     entries: u8,
     bytes: u16,
     replaces: bool,
@@ -105,6 +107,7 @@ fn live(files: &SimulatedFiles, life: &Life, damaged: bool) -> bool {
     if !append(first) {
         return false;
     }
+    let mut cut = None;
     for id in 0..u64::from(life.writes % 8) {
         let begin = if life.replaces && last > 1 { last } else { last + 1 };
         term += u64::from(life.replaces);
@@ -118,9 +121,16 @@ fn live(files: &SimulatedFiles, life: &Life, damaged: bool) -> bool {
         let entries = (begin..end).map(|index| Entry { index, term, data: data.clone(), ..Entry::default() }).collect();
         last = end - 1;
         let hard_state = HardState { term, vote: 1, commit: last - 1, ..HardState::default() };
-        let write = Write { id: id + 2, start, hard_state: Some(hard_state), entries, must_sync: id % 2 == 0, ..Write::default() };
+        let write = Write { id: id + 2, start, hard_state: Some(hard_state.clone()), entries, must_sync: id % 2 == 0, ..Write::default() };
         if !append(write) {
             return false;
+        }
+        if WITH_CHECKPOINTS.contains(&life.entries) && begin < last && term > 0 {
+            let checkpoint = Some(Box::new(LogStart { level: Level::LIGHT_CHECKPOINTS, ..log_start(begin, term) }));
+            let cut = cut.replace(LogIndex(begin));
+            if !append(Write { id: id + 2, checkpoint, cut, hard_state: Some(hard_state), ..Write::default() }) {
+                return false;
+            }
         }
     }
     true

@@ -7,6 +7,7 @@
 mod alarms;
 mod bank;
 mod careless;
+mod checkpoints;
 mod cluster;
 mod dropped_links;
 mod grouped_syncs;

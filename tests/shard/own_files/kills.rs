@@ -160,7 +160,7 @@ impl Cluster {
     }
 
     /// Returns when the Raft log of `name` no longer has the entry at `index`. The number of a
-    /// segment does not show that, because a checkpoint repeats the entries that are not yet applied.
+    /// segment does not show that, because a checkpoint can lie anywhere in it.
     #[track_caller]
     fn await_compaction_of(&mut self, root: &Path, name: &str, index: u64) {
         loop {

@@ -21,8 +21,9 @@ pub struct Write {
     /// The log begins anew behind this: what was written before is void, and the entries go on at its index + 1. It comes
     /// with a hard state whose commit index is at or behind it, and `must_sync`; a crash leaves all of this write or nothing.
     pub start: Option<Box<LogStart>>,
-    /// From here on the log could begin, behind this entry of it. Everything before stays until `cut` names it. It comes with
-    /// the hard state, with all entries behind it once more, and `must_sync`; a crash leaves all of this write or nothing.
+    /// The log could begin after this entry. Everything before it stays until `cut` names it. It comes with the hard state.
+    /// Below [`Level::LIGHT_CHECKPOINTS`], it also comes with all later entries again, and `must_sync`; from that level on,
+    /// with no entries. A crash leaves all of this write or nothing.
     pub checkpoint: Option<Box<LogStart>>,
     /// What lies before the checkpoint at this entry is not needed any more.
     pub cut: Option<LogIndex>,
@@ -36,6 +37,11 @@ pub struct Write {
 }
 
 impl Write {
+    /// Whether it has a checkpoint that leaves the later entries where they are.
+    pub fn has_light_checkpoint(&self) -> bool {
+        self.checkpoint.as_ref().is_some_and(|start| start.level >= Level::LIGHT_CHECKPOINTS)
+    }
+
     /// Whether it shows that the shard is at `level` or above, or is moving there.
     pub fn reaches_level(&self, level: Level) -> bool {
         let is_enough =

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::cases::snapshots::rebuilds::{close_gap, lose_the_disk_of, outrun_the_snapshots};
-use crate::shard::{Plan, Shard, MIB};
+use crate::shard::{Plan, Shard, Storage, MIB};
 
 /// An earlier release.
 #[derive(Clone, Copy)]
@@ -51,6 +51,10 @@ fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
     for i in shard.roles().into_iter().rev() {
         replace(&mut shard, i, "rolled back");
     }
+    let is_durable_previous = shard.storage() == Storage::Disk && level == "10";
+    if is_durable_previous {
+        crash_across_a_rollback(&mut shard, old, new, level);
+    }
 
     // Releases before 0.4.0 ignore the variable.
     shard.use_version(new, None);
@@ -61,6 +65,9 @@ fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
     }
     let [leader, _, _] = shard.roles();
     rebuild(&mut shard, leader, "was wiped and loaded a snapshot");
+    if is_durable_previous {
+        refuse_a_rollback(&mut shard, old, new);
+    }
 
     // These logs shrink so much that the Raft log is no longer compacted, so `replace` would not end.
     shard.set("compression", "lz4");
@@ -72,6 +79,47 @@ fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
     }
     let logs = shard.converge();
     shard.say(&format!("all replicas compress; {logs} logs"));
+}
+
+/// Each release recovers the directories that the other has left in a crash. The earlier one then
+/// appends to them, compacts them, and recovers from crashes of its own.
+fn crash_across_a_rollback(shard: &mut Shard, old: &Path, new: &Path, level: &'static str) {
+    shard.use_version(new, Some(level));
+    crash_all(shard, "upgraded with level_max");
+    shard.await_compaction();
+    shard.use_version(old, None);
+    crash_all(shard, "rolled back");
+    crash_all(shard, "restarted after appending");
+    shard.await_compaction();
+    crash_all(shard, "restarted after compacting");
+}
+
+/// Without `level_max`, compaction has raised the level and the format of the directories.
+fn refuse_a_rollback(shard: &mut Shard, old: &Path, new: &Path) {
+    shard.wait("level 11", || shard.up().all(|it| it.part(|it| it.replica).level >= Some(11)));
+    shard.await_compaction();
+    let [_, follower, _] = shard.roles();
+    shard[follower].shut_down();
+    shard.use_version(old, None);
+    let refusal = shard.failed_start(follower);
+    assert!(refusal.contains("has log format 7"), "{refusal}");
+    shard.use_version(new, None);
+    rejoin(shard, follower, "was refused by the old release, and upgraded again");
+    crash_all(shard, "restarted at level 11");
+}
+
+/// Kills every replica under load. They restart without load, so new logs cannot hide a loss.
+fn crash_all(shard: &mut Shard, event: &str) {
+    let committed = shard.up().map(|it| it.get("logs")).max().unwrap();
+    shard.all().for_each(|i| shard[i].kill());
+    shard.stop_load();
+    shard.all().for_each(|i| shard.start(i));
+    shard.await_status();
+    let logs = shard.converge();
+    assert!(logs >= committed, "{logs} of {committed} committed logs have survived");
+    shard.say(&format!("all replicas were killed and {event}; {logs} logs"));
+    shard.start_load();
+    shard.await_commits(MIB);
 }
 
 /// Version 0.2.0 leaves a gap between the snapshot and the Raft log of a replica that it rebuilds.

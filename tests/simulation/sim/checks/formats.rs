@@ -36,7 +36,9 @@ pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
     let life = &world.lives[id];
     let (writable, lowest, level) = (writable(life), lowest(world, life.shard), life.status.level);
     let is_left_behind = if level >= Some(Level::HOST_FORMATS) {
-        writable > lowest || lowest == 0
+        // A later level is raised for other reasons, even if no host declares a format.
+        let is_for_formats = level == Some(Level::HOST_FORMATS);
+        writable > lowest || lowest == 0 && (is_for_formats || world.cx.plan.has(Feature::Formats))
     } else {
         writable > 0
     };

@@ -55,10 +55,22 @@ impl World {
         self.after(delay_us, move |world| world.start(machine));
     }
 
+    /// Any start with the level held may be a rollback to 0.5.0.
+    fn check_rollback(&self, id: MachineId) -> Checked {
+        let (machine, held) = (&self.machines[id], super::Software::PREVIOUS.max_level);
+        let shard = &self.cx.shards[machine.shard];
+        let is_held = machine.software.max_level == held && shard.level <= held;
+        if is_held && shard.is_tolerated && !machine.disk().allows_rollback() {
+            return Violation::new("a held level keeps a rollback possible", format!("p{id}"));
+        }
+        Ok(())
+    }
+
     fn launch(&mut self, id: MachineId, table: Arc<MemberTable>, me: ProcessId) -> Checked {
         let (life, now) = (self.lives.len(), self.now());
         let clock = Clock::new(self.cx.random.within(0, 1_000_000_000), now);
         let mut config = self.replica_config(id, &table, me, &clock);
+        self.check_rollback(id)?;
         let recovered = self.open_disk(id, &mut config)?;
         let machine = &mut self.machines[id];
         if let Some(found) = recovered.as_ref().filter(|it| machine.is_foreign(&table, &it.lineage))

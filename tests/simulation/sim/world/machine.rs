@@ -32,6 +32,8 @@ impl Default for Software {
 
 impl Software {
     pub const CURRENT: Self = Self::at(Levels::OURS.max);
+    /// Release 0.5.0, or the current one with the level held for a rollback to it.
+    pub const PREVIOUS: Self = Self::at(Level::HOST_FORMATS);
     pub const FIRST: Self = Self::at(Level(0));
     pub const OLD_HOST: Self = Self { is_old_host: true, ..Self::CURRENT };
 

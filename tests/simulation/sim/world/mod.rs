@@ -416,6 +416,9 @@ fn choose_software(cx: &mut Context, count: usize) -> Vec<Software> {
         [Level::HOST_STATE, Level::MEMBERS, Level::WATERMARK, Level::HOSTS, Level::COMPRESSION];
     let levels: Vec<Level> = levels.into_iter().filter(|&it| it >= oldest).collect();
     let (earlier, first) = (Software::at(random.pick(&levels)), random.below(count));
+    // A stream of its own, so that the other choices of a seed do not depend on it.
+    let is_previous = earlier.max_level >= Level::HOSTS && random.clone().fork(10).chance(400);
+    let earlier = if is_previous { Software::PREVIOUS } else { earlier };
     let choose = |at| {
         let software = match () {
             // No member gets a log start beside the first release, so one is enough if logs are compacted.

@@ -783,19 +783,20 @@ impl Node {
         if is_stored { voters } else { 0 }
     }
 
-/// A place behind which the log on disk can be cut one day: behind `start`, as far as this member has committed. `None` where
-    /// more than `bytes_max` would have to be written again.
+    /// A checkpoint at the committed entry of `start`. Below [`Level::LIGHT_CHECKPOINTS`] it repeats the later entries, and is
+    /// `None` if they exceed `bytes_max`.
     pub fn checkpoint(&mut self, start: LogStart, bytes_max: usize) -> Option<Write> {
         let log = self.log();
         if self.commit_index() < start.index || log.term(start.index.0) != Ok(start.term.0) {
             return None;
         }
-        let entries = log.tail_behind(start.index.0, bytes_max)?;
+        let rewrites = start.level < Level::LIGHT_CHECKPOINTS;
+        let entries = if rewrites { log.tail_behind(start.index.0, bytes_max)? } else { Vec::new() };
         let mut hard_state = log.hard_state().clone();
         hard_state.commit = hard_state.commit.max(start.index.0);
         self.last_write += 1;
         let (id, hard_state, checkpoint) = (self.last_write, Some(hard_state), Some(Box::new(start)));
-        Some(Write { id, checkpoint, hard_state, entries, must_sync: true, ..Write::default() })
+        Some(Write { id, checkpoint, hard_state, entries, must_sync: rewrites, ..Write::default() })
     }
 
     /// The log begins behind `index` from now on, where there is a checkpoint.

@@ -28,6 +28,7 @@ impl Replica {
     pub(super) fn raise_levels(&mut self) {
         self.raise_level_for_scans();
         self.raise_level_for_compression();
+        self.raise_level_for_checkpoints();
         self.explain_missing_compaction();
         let (level, declared) = (Level::HOST_FORMATS, self.host.format());
         if self.leads_below(level) && host_format::lowest(&self.view(), self.node(), declared).0 > 0
@@ -48,6 +49,18 @@ impl Replica {
     pub(super) fn raise_level_for_scans(&mut self) {
         if self.host.saves_by_scan() && self.leads_below(Level::WATERMARK) {
             self.propose_once(Control::Level(Level::WATERMARK));
+        }
+    }
+
+    /// Checkpoints also work below that level, so it must not lock out a process of an earlier release
+    /// that is configured but not a member yet.
+    fn raise_level_for_checkpoints(&mut self) {
+        let level = Level::LIGHT_CHECKPOINTS;
+        if self.leads_below(level)
+            && self.will_compact()
+            && self.peers.all().all(|(id, peer)| peer.knows(level) || !self.config.belongs(id))
+        {
+            self.propose_once(Control::Level(level));
         }
     }
 

@@ -1,9 +1,10 @@
 //! Decides when the log on disk gets a checkpoint, and up to which one it is compacted.
 //!
-//! A checkpoint starts a segment and rewrites the entries after its index. Each replica writes its
-//! own at the end of its log, where that is cheap, whatever the snapshots are doing. Any snapshot
-//! at or after a checkpoint then makes the segments before it unnecessary. The newest checkpoint is
-//! not used, so that a follower that was briefly away can still catch up from the log.
+//! Each replica writes its own checkpoints at its last applied entry, whatever the snapshots are
+//! doing. Any snapshot at or after a checkpoint then makes the log before it unnecessary. The newest
+//! checkpoint is not used, so that a follower that was briefly away can still catch up from the log.
+//!
+//! Only below level 11 does a checkpoint rewrite the entries after its index.
 
 use crate::ids::LogIndex;
 use crate::replica::config::WINDOW_BYTES_MAX;

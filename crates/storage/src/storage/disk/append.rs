@@ -7,6 +7,7 @@ use std::sync::Arc;
 use raft::eraftpb::{Entry, HardState};
 
 use super::appender::Appender;
+use super::checkpoint::{Checkpoint, Removals};
 use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{FileSystem, LockError, LockGuard, LogFile, OpenMode};
@@ -21,7 +22,7 @@ use super::record::{
     entry_bytes, Body, Encoder, Kind, Place, Position, BODY_MAX_BYTES, HEADER_BYTES, SPLIT_BYTES,
 };
 use super::room::RoomLeft;
-use super::recovery::{self, Checkpoint, Found};
+use super::recovery::{self, Found};
 use super::segment::{self, Segment, RECORDS_START};
 use super::spares::Spares;
 use super::upkeep::Upkeep;
@@ -95,6 +96,7 @@ pub struct DiskLog {
     membership: Option<Arc<(Lineage, MemberId)>>,
     /// The places at which the log could begin, ascending.
     checkpoints: Vec<Checkpoint>,
+    removals: Removals,
     first_segment: u32,
     /// Of the first entry, be it there or still to come.
     first_index: u64,
@@ -197,6 +199,7 @@ impl DiskLog {
             closed: found.closed,
             membership: found.membership.map(Arc::new),
             checkpoints: found.checkpoints,
+            removals: Removals::default(),
             first_segment: found.first_segment,
             first_index,
             last_index,
@@ -255,8 +258,10 @@ impl DiskLog {
 
     /// What was written since the last checkpoint, or since the log's beginning, in bytes.
     pub fn bytes_since_checkpoint(&self) -> u64 {
-        let from = self.checkpoints.last().map_or(self.first_segment, |checkpoint| checkpoint.segment);
-        self.lengths.total(from, self.segment.number) + self.offset
+        let beginning = Position { segment: self.first_segment, offset: RECORDS_START as u32 };
+        let from = self.checkpoints.last().map_or(beginning, |checkpoint| checkpoint.at);
+        let earlier_bytes = u64::from(from.offset) - RECORDS_START;
+        (self.lengths.total(from.segment, self.segment.number) + self.offset).saturating_sub(earlier_bytes)
     }
 
     /// What an acknowledged write has survived.
@@ -333,12 +338,14 @@ impl DiskLog {
 
     fn try_append(&mut self, writes: &[Write]) -> Result<(), DiskError> {
         self.look_at_sealed(false)?;
-        let known = self.membership.clone();
+        let (known, mut last_index) = (self.membership.clone(), self.last_index);
         for write in writes {
             self.check(write)?;
         }
         let reaches = |level| writes.iter().any(|write| write.reaches_level(level));
-        if self.meta.format < meta::FORMAT_WITH_COMPRESSION && reaches(Level::COMPRESSION) {
+        if self.meta.format < meta::FORMAT_WITH_LIGHT_CHECKPOINTS && reaches(Level::LIGHT_CHECKPOINTS) {
+            self.announce(meta::FORMAT_WITH_LIGHT_CHECKPOINTS)?;
+        } else if self.meta.format < meta::FORMAT_WITH_COMPRESSION && reaches(Level::COMPRESSION) {
             self.announce(meta::FORMAT_WITH_COMPRESSION)?;
         } else if self.meta.format < meta::FORMAT_WITH_ORIGINS && reaches(Level::ORIGINS) {
             self.announce(meta::FORMAT_WITH_ORIGINS)?;
@@ -354,7 +361,11 @@ impl DiskLog {
         let mut membership = known.as_deref();
         for write in writes {
             membership = write.membership.as_ref().or(membership);
-            for body in bodies(write, membership) {
+            let start_index = write.start.as_ref().map(|start| start.index.0);
+            last_index = write.entries.last().map(|entry| entry.index).or(start_index).unwrap_or(last_index);
+            let cut = write.cut.filter(|_| self.meta.format >= meta::FORMAT_WITH_LIGHT_CHECKPOINTS);
+            let compaction = cut.map(|index| Body { index: Some(index.0), ..Body::mark(Kind::Compacted) });
+            for body in bodies(write, membership, last_index).chain(compaction) {
                 let at = self.place(&mut encoder, &body)?;
                 let Body { log_start, is_checkpoint, entries, .. } = body;
                 if log_start.is_some() || !entries.is_empty() {
@@ -365,25 +376,22 @@ impl DiskLog {
         self.flush(&mut encoder)?;
         self.buffer = encoder.into_buffer();
         self.buffer.shrink_to(BUFFER_KEEP_BYTES);
-        let must_sync = writes.iter().any(|write| write.must_sync) || placed.iter().any(|record| record.log_start.is_some());
+        let starts_segment = |write: &Write| write.start.is_some() || write.checkpoint.is_some() && !write.has_light_checkpoint();
+        let must_sync = writes.iter().any(|write| write.must_sync || starts_segment(write));
         self.sync_if(must_sync && self.options.durability == Durability::Fsync)?;
         self.look_at_sealed(false)?;
         if !placed.is_empty() {
-            publish(&mut self.shared.index.write(), &placed);
+            publish(&mut self.shared.index.write(), &mut self.checkpoints, &placed);
         }
-        for record in &placed {
-            let Some(start) = record.log_start else { continue };
-            let segment = record.at.segment;
-            if record.is_checkpoint {
-                Checkpoint { index: start.index.0, term: start.term.0, segment }.add_to(&mut self.checkpoints);
-            } else {
-                self.checkpoints.clear();
-                self.first_segment = segment;
-                self.shared.close_before(segment);
-                self.upkeep.remove_before(segment, 0);
-            }
+        for record in placed.iter().filter(|record| record.log_start.is_some() && !record.is_checkpoint) {
+            (self.first_segment, self.removals) = (record.at.segment, Removals::default());
+            self.shared.close_before(self.first_segment);
+            self.upkeep.remove_before(self.first_segment, 0);
         }
         writes.iter().filter_map(|write| write.cut).for_each(|index| self.cut(index.0));
+        if let Some(removal) = self.removals.take_due(self.synced) {
+            self.upkeep.remove_before(removal.before_segment, removal.spares_wanted);
+        }
         let new_bytes: u64 = placed.iter().filter(|record| record.log_start.is_none()).map(|record| record.bytes).sum();
         if new_bytes > 0 {
             self.preparer.room_left().record_write(new_bytes, self.last_index > self.commit);
@@ -400,16 +408,14 @@ impl DiskLog {
     /// The log begins with the checkpoint at this index from now on. One that is not there any more changes nothing: the next
     /// cut goes further.
     fn cut(&mut self, index: u64) {
-        let Some(at) = self.checkpoints.iter().position(|checkpoint| checkpoint.index == index) else { return };
+        let Some(at) = self.checkpoints.iter().position(|checkpoint| checkpoint.index() == index) else { return };
         self.checkpoints.drain(..at);
-        let Checkpoint { index, term, segment } = self.checkpoints[0];
+        let (term, segment) = (self.checkpoints[0].start.term.0, self.checkpoints[0].segment);
         (self.first_index, self.first_segment) = (index + 1, segment);
         self.shared.index.write().cut((index, term));
         self.shared.close_before(segment);
-        // The next compaction is due after as many segments as lie between two checkpoints.
-        let spares_wanted = self.checkpoints.get(1).map_or(0, |next| (next.segment - segment) as usize);
         match self.snapshots.ensure_state_file() {
-            Ok(()) => self.upkeep.remove_before(segment, spares_wanted),
+            Ok(()) => self.removals.add(&self.checkpoints[0], self.checkpoints.get(1)),
             Err(reason) => log::warn!("old segments stay until the next compaction: {reason}"),
         }
     }
@@ -452,7 +458,10 @@ impl DiskLog {
             (self.first_index, self.last_index, self.commit) = (start.index.0 + 1, start.index.0, start.index.0);
         }
         if let Some(checkpoint) = &write.checkpoint {
-            return self.check_checkpoint(checkpoint, write).or_else(refuse);
+            self.check_checkpoint(checkpoint, write).or_else(refuse)?;
+            if !write.has_light_checkpoint() {
+                return Ok(());
+            }
         }
         if let Some(first) = write.entries.first() {
             let (begin, last) = (self.first_index, self.last_index);
@@ -485,6 +494,13 @@ impl DiskLog {
         LogStart::decode(checkpoint.encode()).map_err(str::to_owned)?;
         let state = write.hard_state.as_ref().ok_or("a checkpoint without a hard state")?;
         recovery::check_follows(&self.hard_state, state, checkpoint.index.0 + 1)?;
+        if write.has_light_checkpoint() {
+            let (index, count, indexes) = (checkpoint.index.0, write.entries.len(), self.first_index - 1..=self.last_index);
+            if count > 0 || !indexes.contains(&index) {
+                return Err(format!("a checkpoint at entry {index} has {count} entries; expected none, and an index in {indexes:?}"));
+            }
+            return Ok(());
+        }
         let all = checkpoint.index.0 + 1..self.last_index + 1;
         if checkpoint.index.0 + 1 < self.first_index || !write.entries.iter().map(|entry| entry.index).eq(all.clone()) {
             let found = write.entries.first().map_or(0, |entry| entry.index);
@@ -497,7 +513,7 @@ impl DiskLog {
     /// before it goes by whole segments.
     fn place<'a>(&mut self, encoder: &mut Encoder<'a>, body: &Body<'a>) -> Result<Position, DiskError> {
         let bytes = body.record_bytes() + RESERVE_BYTES;
-        if body.log_start.is_some() || self.offset + encoder.bytes() + bytes > self.capacity {
+        if body.starts_segment() || self.offset + encoder.bytes() + bytes > self.capacity {
             if self.offset + encoder.bytes() > RECORDS_START {
                 self.roll(encoder)?;
             }
@@ -507,7 +523,7 @@ impl DiskLog {
         encoder.record(self.next_place(offset), body);
         self.closed = false;
         // Otherwise the sync at the end of the append covers it.
-        if body.log_start.is_some() && self.options.durability == Durability::Os {
+        if body.starts_segment() && self.options.durability == Durability::Os {
             self.flush(encoder)?;
             self.sync_if(true)?;
         }
@@ -608,7 +624,7 @@ fn page_start(offset: u64) -> u64 {
 
 /// A write as records. Only the first has more than entries. `membership` is the one of now, for a log start: that of the
 /// records before it goes with them.
-fn bodies<'a>(write: &'a Write, membership: Option<&'a (Lineage, MemberId)>) -> impl Iterator<Item = Body<'a>> {
+fn bodies<'a>(write: &'a Write, membership: Option<&'a (Lineage, MemberId)>, last_index: u64) -> impl Iterator<Item = Body<'a>> {
     let log_start = write.start.as_deref().or(write.checkpoint.as_deref());
     let is_checkpoint = write.checkpoint.is_some();
     // What follows a checkpoint was acknowledged before: half of it would replace all.
@@ -619,6 +635,7 @@ fn bodies<'a>(write: &'a Write, membership: Option<&'a (Lineage, MemberId)>) -> 
         membership: if log_start.is_some() { membership } else { write.membership.as_ref() },
         log_start,
         is_checkpoint,
+        index: write.has_light_checkpoint().then_some(last_index),
         hard_state: write.hard_state.as_ref(),
         entries: now,
     };
@@ -641,12 +658,16 @@ fn split(entries: &[Entry]) -> usize {
     fit.count().max(1).min(entries.len())
 }
 
-fn publish(index: &mut LogIndex, placed: &[Placed<'_>]) {
+fn publish(index: &mut LogIndex, checkpoints: &mut Vec<Checkpoint>, placed: &[Placed<'_>]) {
     for record in placed {
         if let Some(start) = record.log_start.filter(|_| !record.is_checkpoint) {
             *index = LogIndex::behind((start.index.0, start.term.0));
+            checkpoints.clear();
         }
         index.add(record.entries.iter().map(|e| (e.index, e.term)), record.at, record.bytes);
+        if let Some(start) = record.log_start.filter(|_| record.is_checkpoint) {
+            Checkpoint::new(start.clone(), record.at, index).add_to(checkpoints);
+        }
     }
 }
 
@@ -749,7 +770,7 @@ fn recovered(
     let tail = tail(shared, last_index, memory_tail_bytes)?;
     let older = (last_index > 0).then(|| Box::new(Reader { shared: shared.clone() }) as Box<dyn OlderEntries>);
     let start = found.log_start.clone();
-    let checkpoints = found.checkpoints.iter().map(|checkpoint| crate::ids::LogIndex(checkpoint.index)).collect();
+    let checkpoints = found.checkpoints.iter().map(|checkpoint| checkpoint.start.index).collect();
     let host_has = Vec::new();
     Ok(Some(Recovered { lineage, member, hard_state, start, last_index, tail, older, state, checkpoints, host_has }))
 }

@@ -7,7 +7,10 @@
 //! What lies before a checkpoint counts, as long as it is there without a gap. It is removed in the same way, from the
 //! checkpoint back, once a snapshot or the host's own files cover it. The file `STATE` is created first, and tells
 //! compaction from the loss of segments.
+//!
+//! A light checkpoint lies anywhere in a segment, so only reading the records finds it (`recovery.rs`).
 
+use super::directory::meta::{Meta, FORMAT_WITH_LIGHT_CHECKPOINTS};
 use super::directory::Directory;
 use super::error::DiskError;
 use super::segment::{self, Scanner, Segment, RECORDS_START};
@@ -31,6 +34,9 @@ pub(super) fn segment_numbers(directory: &Directory) -> Result<Vec<u32>, DiskErr
             could_end_at = Some(numbers.len());
         }
         if present.last() != Some(&(number - 1)) {
+            if log_start.is_none() && may_precede_light_checkpoint(directory, &segment, &present)? {
+                break;
+            }
             let is_compacted = is_compaction_gap(directory, log_start.is_some(), &present)?;
             let Some(end) = could_end_at.filter(|_| is_compacted) else {
                 return Err(nothing_before(directory, &segment)?);
@@ -41,6 +47,26 @@ pub(super) fn segment_numbers(directory: &Directory) -> Result<Vec<u32>, DiskErr
     }
     numbers.reverse();
     Ok(numbers)
+}
+
+/// Whether the log may begin at a light checkpoint in or after `segment`, which follows a gap.
+fn may_precede_light_checkpoint(
+    directory: &Directory,
+    segment: &Segment,
+    earlier: &[u32],
+) -> Result<bool, DiskError> {
+    Ok(Meta::read(directory)?.is_some_and(|meta| meta.format >= FORMAT_WITH_LIGHT_CHECKPOINTS)
+        && Scanner::new(segment).record(RECORDS_START)?.is_some()
+        && is_compaction_gap(directory, true, earlier)?)
+}
+
+/// Fails unless compaction explains the gap before the segment `first`, in a log that begins at a
+/// checkpoint and needs the segments from `needed` on.
+pub(super) fn check_gap(directory: &Directory, first: u32, needed: u32) -> Result<(), DiskError> {
+    if first == needed || first == 1 || is_compaction_gap(directory, false, &[])? {
+        return Ok(());
+    }
+    Err(nothing_before(directory, &Segment::open(directory, first)?)?)
 }
 
 /// Whether compaction explains the gap that follows the `earlier` segments.
@@ -65,7 +91,10 @@ fn all_numbers(directory: &Directory) -> Result<Vec<u32>, DiskError> {
 }
 
 /// The log must have begun before `segment`, or its log start was damaged.
-fn nothing_before(directory: &Directory, segment: &Segment) -> Result<DiskError, DiskError> {
+pub(super) fn nothing_before(
+    directory: &Directory,
+    segment: &Segment,
+) -> Result<DiskError, DiskError> {
     let before = segment.number - 1;
     Ok(match Scanner::new(segment).record(RECORDS_START)? {
         Some(_) => {
@@ -87,7 +116,7 @@ pub(super) struct Obsolete {
 }
 
 impl Obsolete {
-    /// All before `first`, which begins with a log start or a checkpoint that is synced.
+    /// All before `first`, which a synced log start or checkpoint has made unnecessary.
     pub fn before(directory: &Directory, first: u32, spares_wanted: usize) -> Self {
         let found = all_numbers(directory).map(|mut numbers| {
             numbers.retain(|&number| number < first);

@@ -78,10 +78,11 @@ impl LogIndex {
         }
     }
 
-    /// From now on the log begins behind the entry with this index and term, with which a segment begins.
+    /// From now on the log begins behind the entry with this index and term. The first point may lie before it.
     pub fn cut(&mut self, start: (u64, u64)) {
         self.start = start;
-        self.points.drain(..self.points.partition_point(|point| point.first_index <= start.0));
+        let kept = self.span(start.0 + 1).map_or(u64::MAX, |span| span.first_index);
+        self.points.drain(..self.points.partition_point(|point| point.first_index < kept));
         let first = self.terms.partition_point(|&(first, _)| first <= start.0 + 1);
         self.terms.drain(..first.saturating_sub(1));
     }
@@ -98,7 +99,7 @@ impl LogIndex {
             return None;
         }
         let behind = self.points.partition_point(|point| point.first_index <= index);
-        let point = self.points[behind.checked_sub(1).expect("the first point is at the first entry")];
+        let point = self.points[behind.checked_sub(1).expect("the first point is at or before the first entry")];
         let end_index = self.points.get(behind).map_or(self.last_index + 1, |next| next.first_index);
         Some(Span { first_index: point.first_index, end_index, at: point.at })
     }
@@ -128,7 +129,7 @@ impl LogIndex {
                 Some(_) => SPACING_BYTES,
             };
             if behind >= bytes {
-                return point.first_index;
+                return point.first_index.max(self.first_index());
             }
             next = Some(*point);
         }

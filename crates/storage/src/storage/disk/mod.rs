@@ -7,7 +7,7 @@
 //!
 //! ```text
 //! LOCK                      the process number of who has the directory open and locked
-//! META                      format (1; 2 where the log begins with a log start; 3 with checkpoints; 4 and 5 at levels 7 and 8), fingerprints of the shard,
+//! META                      format (`directory/meta.rs`), fingerprints of the shard,
 //!                           process, group, its partitions, how often it was opened: 0 until there is a segment
 //! segment-0000000001.log    records from byte 4096 on, up to `segment_bytes`; a larger record has a
 //! segment-0000000002.log    segment of its own, longer than the others
@@ -24,7 +24,7 @@
 //! The log is kept from its beginning, which is entry 1 or the last log start that was written. A log start
 //! ([`LogStart`](crate::types::log_start::LogStart)) is the first record of a segment of its own; the segments before it are
 //! removed (`beginning.rs`). A checkpoint is a log start as well, in the middle of the log: what is before it is removed when the
-//! replica says so.
+//! replica says so (`checkpoint.rs`).
 //!
 //! One kind of damage cannot be told from a crash: the loss of what a killed process had synced since it last wrote `SYNCED`,
 //! which it does every second. With [`Durability::Fsync`], a log that was closed with [`DiskLog::close`] has no such blind spot.
@@ -33,6 +33,7 @@ mod append;
 pub(super) mod appender;
 mod background;
 mod beginning;
+mod checkpoint;
 mod directory;
 pub mod error;
 pub mod files;

@@ -95,7 +95,7 @@ impl Shared {
             let Some((header, body)) = scanner.record(offset)? else {
                 return Err(damaged("a record has been damaged since it was written"));
             };
-            if header.kind != Kind::Write && header.kind != Kind::Closed {
+            if header.kind == Kind::Rolled {
                 return Err(damaged("the segment ends before the entries that the index places in it"));
             }
             if let Some(batch) = Sections::parse(&header, body).map_err(damaged)?.entries {

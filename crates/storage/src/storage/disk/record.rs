@@ -27,6 +27,9 @@
 //! segments before are gone. The same goes for whatever a later version may add: a header whose CRC is right and
 //! that names another kind, another section, or something in the two bytes that are 0 now, was written whole. It is no torn
 //! write, and no end of the log.
+//!
+//! From format 7 on, an index may follow the log start. It makes a checkpoint a light one (`checkpoint.rs`), and is the last
+//! index of the log. In a record of [`Kind::Compacted`] it is the only section, and names a checkpoint.
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -63,12 +66,16 @@ const SECTION_ANCESTORS: u8 = 8;
 const SECTION_LOG_START: u8 = 16;
 /// Has no bytes of its own: the log start is that of a checkpoint, and the log before it counts.
 const SECTION_CHECKPOINT: u8 = 32;
+/// After the log start in the body: the index of an entry.
+const SECTION_INDEX: u8 = 64;
 const SECTIONS_KNOWN: u8 = SECTION_MEMBERSHIP
     | SECTION_HARD_STATE
     | SECTION_ENTRIES
     | SECTION_ANCESTORS
     | SECTION_LOG_START
-    | SECTION_CHECKPOINT;
+    | SECTION_CHECKPOINT
+    | SECTION_INDEX;
+const INDEX_BYTES: usize = 8;
 const HARD_STATE_BYTES: usize = 24;
 const MEMBERSHIP_BYTES: usize = 40;
 const MEMBER_BYTES: usize = 24;
@@ -94,6 +101,8 @@ pub(super) enum Kind {
     Rolled,
     /// The log was closed in good order here.
     Closed,
+    /// The log now begins at a checkpoint. The remaining segments do not show which, because several can share one.
+    Compacted,
 }
 
 impl Kind {
@@ -102,11 +111,12 @@ impl Kind {
             Kind::Write => 1,
             Kind::Rolled => 2,
             Kind::Closed => 3,
+            Kind::Compacted => 4,
         }
     }
 
     fn from_number(number: u8) -> Option<Kind> {
-        [Kind::Write, Kind::Rolled, Kind::Closed].into_iter().find(|kind| kind.number() == number)
+        [Kind::Write, Kind::Rolled, Kind::Closed, Kind::Compacted].into_iter().find(|kind| kind.number() == number)
     }
 }
 
@@ -173,6 +183,11 @@ impl Header {
         self.sections & SECTION_CHECKPOINT != 0
     }
 
+    /// Whether a log that begins with this record needs nothing before it.
+    pub fn starts_segment(&self) -> bool {
+        self.has_log_start() && self.sections & SECTION_INDEX == 0
+    }
+
     /// Whether `body` is what was written.
     pub fn body_is_whole(&self, body: &[u8]) -> bool {
         body.len() == self.body_bytes as usize && crc32c(body) == self.body_crc
@@ -204,6 +219,8 @@ pub(super) struct Body<'a> {
     pub log_start: Option<&'a LogStart>,
     /// The log start is that of a checkpoint.
     pub is_checkpoint: bool,
+    /// The last index of the log at a light checkpoint, or the checkpoint of [`Kind::Compacted`].
+    pub index: Option<u64>,
     pub hard_state: Option<&'a HardState>,
     /// With consecutive indexes.
     pub entries: &'a [Entry],
@@ -217,7 +234,12 @@ impl<'a> Body<'a> {
 
     /// A record with nothing but entries.
     pub fn entries(entries: &'a [Entry]) -> Self {
-        Body { kind: Kind::Write, membership: None, log_start: None, is_checkpoint: false, hard_state: None, entries }
+        Body { kind: Kind::Write, membership: None, log_start: None, is_checkpoint: false, index: None, hard_state: None, entries }
+    }
+
+    /// See [`Header::starts_segment`].
+    pub fn starts_segment(&self) -> bool {
+        self.log_start.is_some() && self.index.is_none()
     }
 
     fn sections(&self) -> u8 {
@@ -233,6 +255,9 @@ impl<'a> Body<'a> {
         }
         if self.is_checkpoint {
             sections |= SECTION_CHECKPOINT;
+        }
+        if self.index.is_some() {
+            sections |= SECTION_INDEX;
         }
         if self.hard_state.is_some() {
             sections |= SECTION_HARD_STATE;
@@ -259,6 +284,9 @@ impl<'a> Body<'a> {
         }
         if let Some(log_start) = self.log_start {
             bytes += LOG_START_BYTES + log_start.encode().len();
+        }
+        if self.index.is_some() {
+            bytes += INDEX_BYTES;
         }
         if self.hard_state.is_some() {
             bytes += HARD_STATE_BYTES;
@@ -390,6 +418,9 @@ impl<'a> Encoder<'a> {
             out.extend_from_slice(&(log_start.len() as u64).to_le_bytes());
             out.extend_from_slice(&log_start);
         }
+        if let Some(index) = body.index {
+            out.extend_from_slice(&index.to_le_bytes());
+        }
         if let Some(state) = body.hard_state {
             out.extend_from_slice(&state.term.to_le_bytes());
             out.extend_from_slice(&state.vote.to_le_bytes());
@@ -431,6 +462,7 @@ impl<'a> Encoder<'a> {
 pub(super) struct Sections {
     pub membership: Option<(Lineage, MemberId)>,
     pub log_start: Option<LogStart>,
+    pub index: Option<u64>,
     pub hard_state: Option<HardState>,
     pub entries: Option<Batch>,
 }
@@ -461,7 +493,7 @@ impl Sections {
     /// right and that still make no sense were written by something else than this version.
     pub fn parse(header: &Header, body: Bytes) -> Result<Sections, &'static str> {
         let mut cursor = Cursor { rest: body };
-        let mut out = Sections { membership: None, log_start: None, hard_state: None, entries: None };
+        let mut out = Sections { membership: None, log_start: None, index: None, hard_state: None, entries: None };
         if header.sections & SECTION_MEMBERSHIP != 0 {
             out.membership = Some(parse_membership(&mut cursor)?);
         }
@@ -480,6 +512,19 @@ impl Sections {
             let length = u64_at(&cursor.take(LOG_START_BYTES, "a log start without a length")?, 0);
             let bytes = cursor.take(usize::try_from(length).unwrap_or(usize::MAX), "a truncated log start")?;
             out.log_start = Some(LogStart::decode(bytes)?);
+        }
+        if header.kind == Kind::Compacted && header.sections != SECTION_INDEX {
+            return Err("a compaction that does not consist of an index");
+        }
+        if header.sections & SECTION_INDEX != 0 {
+            if header.kind != Kind::Compacted && !header.is_checkpoint() {
+                return Err("an index without a checkpoint");
+            }
+            let index = u64_at(&cursor.take(INDEX_BYTES, "a truncated index")?, 0);
+            if index == u64::MAX {
+                return Err("an index that overflows");
+            }
+            out.index = Some(index);
         }
         if header.sections & SECTION_HARD_STATE != 0 {
             let bytes = cursor.take(HARD_STATE_BYTES, "a truncated hard state")?;

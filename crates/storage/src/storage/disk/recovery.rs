@@ -10,6 +10,9 @@
 //! failed before may have left it there marked as clean. So it is written once more, synced, and looked at again: the
 //! system may have dropped it before it was written, and then something older was. After that, what the replica is told
 //! is on the disk.
+//!
+//! After a compaction at a light checkpoint, the first segment starts in the middle of the log. Its entries are read without
+//! their predecessors, and the log begins at the first checkpoint whose whole tail is among them.
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -18,6 +21,7 @@ use std::time::Instant;
 use raft::eraftpb::HardState;
 
 use super::beginning;
+use super::checkpoint::Checkpoint;
 use super::directory::{meta, Directory};
 use super::error::DiskError;
 use super::index::LogIndex;
@@ -33,22 +37,6 @@ use crate::types::log_start::LogStart;
 /// Erasing and writing again go in pieces of this size.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// A place at which the log could begin: a segment of which the first record has a log start behind this entry.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Checkpoint {
-    pub index: u64,
-    pub term: u64,
-    pub segment: u32,
-}
-
-impl Checkpoint {
-    /// It replaces the checkpoints at the same or a later entry, because it repeats the entries that follow them.
-    pub fn add_to(self, checkpoints: &mut Vec<Checkpoint>) {
-        checkpoints.retain(|earlier| earlier.index < self.index);
-        checkpoints.push(self);
-    }
-}
-
 /// The log as it was found.
 pub(super) struct Found {
     pub index: LogIndex,
@@ -57,6 +45,9 @@ pub(super) struct Found {
     pub log_start: Option<LogStart>,
     /// Ascending.
     pub checkpoints: Vec<Checkpoint>,
+    /// The checkpoint of the last compaction that the log records.
+    compacted_to: Option<u64>,
+    is_compacted: bool,
     pub hard_state: HardState,
     pub first_segment: u32,
     /// The last segment, and where the next record goes in it.
@@ -102,6 +93,7 @@ pub(super) fn recover_telling(directory: &Directory, teller: Teller<'_>) -> Resu
     found.check_mark(directory, Mark::read(directory)?)?;
     found.settle_end(directory, later)?;
     found.write_again(directory)?;
+    found.apply_compaction()?;
     Ok(Some(found))
 }
 
@@ -115,6 +107,63 @@ impl Found {
     /// Reads the segments with these numbers, of which the first is the current one, up to the log's end. Returns those behind
     /// it. `look` sees what was found at the end of each, also of a damaged one.
     pub(super) fn replay<'n>(
+        &mut self,
+        directory: &Directory,
+        numbers: &'n [u32],
+        progress: &mut Progress<'_>,
+        look: impl FnMut(&Found) -> Result<(), DiskError>,
+    ) -> Result<&'n [u32], DiskError> {
+        let later = self.replay_segments(directory, numbers, progress, look);
+        if self.ordinal == 0 {
+            return later;
+        }
+        if self.awaits_checkpoint() {
+            // Damage that hides the checkpoint is a better explanation than the missing segment.
+            self.check_end(directory, later?)?;
+            return Err(beginning::nothing_before(directory, &Segment::open(directory, self.first_segment)?)?);
+        }
+        if !self.has_beginning() {
+            self.begin_at_checkpoint(0)?;
+        }
+        if self.is_compacted {
+            beginning::check_gap(directory, numbers[0], self.first_segment)?;
+        }
+        later
+    }
+
+    /// False while the records that were read begin in the middle of the log.
+    pub fn has_beginning(&self) -> bool {
+        self.first_segment == 1 || self.log_start.is_some()
+    }
+
+    /// Nor has a checkpoint been read at which the log could begin.
+    fn awaits_checkpoint(&self) -> bool {
+        !self.has_beginning() && self.checkpoints.is_empty()
+    }
+
+    /// Drops the entries that were compacted, but are still in a segment.
+    pub fn apply_compaction(&mut self) -> Result<(), DiskError> {
+        let target = self.checkpoints.iter().position(|checkpoint| Some(checkpoint.index()) == self.compacted_to);
+        target.map_or(Ok(()), |nth| self.begin_at_checkpoint(nth))
+    }
+
+    fn begin_at_checkpoint(&mut self, nth: usize) -> Result<(), DiskError> {
+        self.checkpoints.drain(..nth);
+        let Checkpoint { start, at, segment: first_segment } = self.checkpoints[0].clone();
+        let (index, term) = (start.index.0, start.term.0);
+        let fits = (self.index.first_index() - 1..=self.index.last_index().min(self.hard_state.commit)).contains(&index)
+            && (index < self.index.first_index() || self.index.term(index) == Some(term))
+            && self.index.term(index + 1).is_none_or(|next| next >= term);
+        if !fits {
+            let what = format!("the checkpoint at entry {index} of term {term} contradicts the rest of the log");
+            return Err(DiskError::corrupt(&self.segment.path.with_file_name(segment::name(at.segment)), at.offset.into(), what));
+        }
+        self.index.cut((index, term));
+        (self.log_start, self.first_segment, self.is_compacted) = (Some(start), first_segment, true);
+        Ok(())
+    }
+
+    fn replay_segments<'n>(
         &mut self,
         directory: &Directory,
         numbers: &'n [u32],
@@ -157,7 +206,7 @@ impl Found {
             let at = Position { segment: segment.number, offset: offset as u32 };
             let damaged = |what: String| DiskError::corrupt(&segment.path, offset, what);
             // What was before a log start may be gone.
-            let begins = self.ordinal == 0 && header.has_log_start();
+            let begins = self.ordinal == 0 && (header.has_log_start() || !self.has_beginning());
             let due = if begins { header.ordinal.clamp(1, u64::MAX / 2) } else { self.ordinal + 1 };
             if header.ordinal != due {
                 return Err(damaged(format!("found record {}; expected record {due}", header.ordinal)));
@@ -168,6 +217,12 @@ impl Found {
             match header.kind {
                 Kind::Rolled => return Ok(End::Rolled),
                 Kind::Closed => {}
+                Kind::Compacted => {
+                    let index = Sections::parse(&header, body).map_err(|what| damaged(what.to_string()))?.index;
+                    if self.checkpoints.iter().any(|checkpoint| Some(checkpoint.index()) == index) {
+                        self.compacted_to = self.compacted_to.max(index);
+                    }
+                }
                 Kind::Write => {
                     let sections = Sections::parse(&header, body).map_err(|what| damaged(what.to_string()))?;
                     self.apply(sections, at, &header).map_err(damaged)?;
@@ -182,28 +237,33 @@ impl Found {
         if let Some(membership) = sections.membership {
             self.membership = Some(membership);
         }
-        if let Some(start) = sections.log_start {
+        if let Some(start) = &sections.log_start {
             if sections.hard_state.is_none() {
                 return Err("a log start without a hard state".into());
             }
             let (index, term) = (start.index.0, start.term.0);
             // What stands before a checkpoint counts, where it is there, and begins no later.
-            let begins_here = at == Position { segment: self.first_segment, offset: RECORDS_START as u32 };
-            if begins_here || !header.is_checkpoint() || index + 1 < self.index.first_index() {
+            let begins_here = self.awaits_checkpoint() || at == Position { segment: self.first_segment, offset: RECORDS_START as u32 };
+            if let Some(last_index) = sections.index {
+                self.check_tail(index, last_index)?;
+            } else if begins_here || !header.is_checkpoint() || index + 1 < self.index.first_index() {
                 self.index = LogIndex::behind((index, term));
-                self.log_start = Some(start);
+                self.log_start = Some(start.clone());
                 self.checkpoints.clear();
                 self.first_segment = at.segment;
-            }
-            if header.is_checkpoint() {
-                Checkpoint { index, term, segment: at.segment }.add_to(&mut self.checkpoints);
+                (self.compacted_to, self.is_compacted) = (None, header.is_checkpoint() && at.segment > 1);
             }
         }
         if let Some(state) = sections.hard_state {
-            check_follows(&self.hard_state, &state, self.index.first_index())?;
+            let first_index = if self.has_beginning() { self.index.first_index() } else { 1 };
+            check_follows(&self.hard_state, &state, first_index)?;
             self.hard_state = state;
         }
         if let Some(batch) = sections.entries {
+            // They may follow or replace entries in a segment that is gone.
+            if self.awaits_checkpoint() && (self.index.last_index() == 0 || batch.first_index < self.index.first_index()) {
+                self.index = LogIndex::behind((batch.first_index.saturating_sub(1), 0));
+            }
             let (first, last) = (self.index.first_index(), self.index.last_index());
             if !(first..=last + 1).contains(&batch.first_index) {
                 return Err(format!("the entries start at {}, but the log has {first}..={last}", batch.first_index));
@@ -216,6 +276,23 @@ impl Found {
                 term = its;
             }
             self.index.add(batch.terms(), at, header.record_bytes());
+        }
+        // A checkpoint whose tail began in a segment that is gone is older than the one at which the log was compacted.
+        let has_tail = |start: &LogStart| start.index.0 + 1 >= self.index.first_index();
+        if let Some(start) = sections.log_start.filter(|start| header.is_checkpoint() && has_tail(start)) {
+            Checkpoint::new(start, at, &self.index).add_to(&mut self.checkpoints);
+        }
+        Ok(())
+    }
+
+    /// A light checkpoint at `index` says that the log ends at `last_index`.
+    fn check_tail(&mut self, index: u64, last_index: u64) -> Result<(), String> {
+        if self.awaits_checkpoint() && self.index.last_index() == 0 {
+            self.index = LogIndex::behind((last_index, 0));
+        }
+        let found = self.index.last_index();
+        if found != last_index || index > last_index {
+            return Err(format!("a checkpoint at entry {index} of {last_index}, but the log ends at entry {found}"));
         }
         Ok(())
     }
@@ -311,9 +388,9 @@ impl Found {
         DiskError::io("rewrite", &segment.path, std::io::Error::other(what))
     }
 
-    /// Whether the log begins with a checkpoint because the segments before it were removed.
+    /// Whether the log begins with a checkpoint because it was compacted.
     pub fn is_compacted(&self) -> bool {
-        self.first_segment > 1 && self.checkpoints.first().is_some_and(|first| first.segment == self.first_segment)
+        self.is_compacted
     }
 
     /// The format that `META` has to name for it.
@@ -332,6 +409,8 @@ impl Found {
             membership: None,
             log_start: None,
             checkpoints: Vec::new(),
+            compacted_to: None,
+            is_compacted: false,
             first_segment: segment.number,
             hard_state: HardState::default(),
             end: RECORDS_START,

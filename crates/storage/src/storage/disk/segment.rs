@@ -85,11 +85,11 @@ impl Segment {
         Ok(Segment { number, path, file, salt })
     }
 
-    /// The header of its first record, where that has a log start and is whole. Of others only the header is read.
+    /// The header of its first record, if that is whole and needs no earlier segment. Of others only the header is read.
     pub fn log_start(&self) -> Result<Option<Header>, DiskError> {
         let mut bytes = [0; HEADER_BYTES];
         let read = self.file.read_at(&mut bytes, RECORDS_START).map_err(|e| DiskError::io("read", &self.path, e))?;
-        let header = self.parse_header(&bytes[..read], RECORDS_START)?.filter(Header::has_log_start);
+        let header = self.parse_header(&bytes[..read], RECORDS_START)?.filter(Header::starts_segment);
         match header {
             Some(header) if Scanner::new(self).record(RECORDS_START)?.is_some() => Ok(Some(header)),
             _ => Ok(None),
@@ -138,7 +138,9 @@ impl<'a> Scanner<'a> {
         assert!(bytes <= WINDOW_BYTES, "a view fits the window");
         let end = self.window_at + self.window.len() as u64;
         if offset < self.window_at || offset + bytes as u64 > end {
-            self.window.resize(WINDOW_BYTES, 0);
+            if self.window.len() < WINDOW_BYTES {
+                self.window = vec![0; WINDOW_BYTES];
+            }
             let read = self.read(offset, WINDOW_BYTES)?;
             self.window.truncate(read);
             self.window_at = offset;

@@ -91,7 +91,7 @@ impl Survey {
         let mut before: Option<String> = None;
         loop {
             let survey = Directory::open(&ReadOnly, group_directory)
-                .and_then(|directory| Self::once(Mark::read(&directory)?, directory));
+                .and_then(|directory| Self::once(Mark::read(&directory)?, directory, None));
             // Its replica may have written a record or removed a segment meanwhile. Real damage is found twice.
             let damage = survey.as_ref().map_or_else(Some, |survey| survey.damage.as_ref());
             let damage = damage.map(ToString::to_string);
@@ -124,7 +124,7 @@ impl Survey {
         let directory = Directory::open(&ReadOnly, group_directory)?;
         let mark = Mark::read(&directory)?;
         let (view, files) = directory.pinned(lease)?;
-        Ok(Survey { pinned: Some(files), ..Self::once(mark, view)? })
+        Self::once(mark, view, Some(files))
     }
 
     /// Closes every pinned file but the segments with the entries after `index`. A snapshot or a gap
@@ -155,7 +155,11 @@ impl Survey {
         GapFile::open(&self.entries.directory)
     }
 
-    fn once(mark: Option<Mark>, directory: Directory) -> Result<Survey, DiskError> {
+    fn once(
+        mark: Option<Mark>,
+        directory: Directory,
+        pinned: Option<Arc<PinnedDirectory>>,
+    ) -> Result<Survey, DiskError> {
         let missing = || io::Error::new(io::ErrorKind::NotFound, "no mako-raft log was found");
         let meta = Meta::read(&directory)?;
         let meta =
@@ -165,16 +169,25 @@ impl Survey {
             *numbers.first().ok_or_else(|| DiskError::io("read", &directory.path, missing()))?;
         let mut found = Found::nothing(Segment::open(&directory, first)?);
         let mut segments = Vec::with_capacity(numbers.len());
-        let damage = read_log(&directory, &numbers, &mut found, &mut segments)
+        let mut damage = read_log(&directory, &numbers, &mut found, &mut segments)
             .and_then(|()| found.check_mark(&directory, mark))
             .err();
+        if let Some(error) = damage.take_if(|_| !found.has_beginning()) {
+            return Err(error);
+        }
+        // `STATE` must exist before a segment is removed, but not before a compaction is recorded.
+        let is_compacted = found.is_compacted();
+        // A pinned segment still grows, and may record a compaction beyond the pinned snapshot.
+        if pinned.is_none() && damage.is_none() {
+            damage = found.apply_compaction().err();
+        }
         Ok(Survey {
             process: ProcessId(meta.process as u16),
             group: GroupId(meta.group as u16),
             segments,
             snapshot: None,
             is_at_watermark_level: meta.format >= FORMAT_WITH_WATERMARK,
-            is_compacted: found.is_compacted(),
+            is_compacted,
             start: found.log_start,
             membership: found.membership,
             hard_state: found.hard_state,
@@ -183,7 +196,7 @@ impl Survey {
             is_closed: found.closed,
             damage,
             entries: Shared::new(directory, found.index),
-            pinned: None,
+            pinned,
         })
     }
 

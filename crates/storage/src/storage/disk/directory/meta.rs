@@ -29,6 +29,8 @@ pub(in crate::storage::disk) const FORMAT_WITH_WATERMARK: u64 = 4;
 pub(in crate::storage::disk) const FORMAT_WITH_ORIGINS: u64 = 5;
 /// The shard has reached level 9, at which entries may be compressed.
 pub(in crate::storage::disk) const FORMAT_WITH_COMPRESSION: u64 = 6;
+/// The shard has reached level 11, at which a checkpoint may need entries in earlier segments.
+pub(in crate::storage::disk) const FORMAT_WITH_LIGHT_CHECKPOINTS: u64 = 7;
 pub(in crate::storage::disk) const NAME: &str = "META";
 /// Far above what this version writes for 4,096 partitions, no two of them neighbours.
 const META_MAX_BYTES: usize = 64 << 10;
@@ -159,8 +161,8 @@ fn parse(text: &str, path: &Path) -> Result<Meta, DiskError> {
         return Err(damaged("its checksum is wrong"));
     }
     let format = number("format", 10)?;
-    if !(FORMAT..=FORMAT_WITH_COMPRESSION).contains(&format) {
-        return Err(DiskError::Format { path: path.to_path_buf(), found: format, expected: FORMAT_WITH_COMPRESSION });
+    if !(FORMAT..=FORMAT_WITH_LIGHT_CHECKPOINTS).contains(&format) {
+        return Err(DiskError::Format { path: path.to_path_buf(), found: format, expected: FORMAT_WITH_LIGHT_CHECKPOINTS });
     }
     Ok(Meta {
         format,

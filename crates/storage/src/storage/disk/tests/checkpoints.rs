@@ -84,7 +84,7 @@ fn kept(log: &DiskLog, index: u64) -> Result<Vec<u8>, ReadError> {
     Ok(all)
 }
 
-fn segments(files: &SimulatedFiles) -> Vec<PathBuf> {
+pub(super) fn segments(files: &SimulatedFiles) -> Vec<PathBuf> {
     files.paths().into_iter().filter(|path| path.to_string_lossy().contains("segment-")).collect()
 }
 
@@ -385,7 +385,7 @@ fn readers_close_the_segments_that_compaction_or_a_log_start_removes() {
     }
 }
 
-fn remove(files: &SimulatedFiles, path: &Path) {
+pub(super) fn remove(files: &SimulatedFiles, path: &Path) {
     let name = path.file_name().unwrap().to_str().unwrap();
     files.open_directory(Path::new(DIRECTORY)).unwrap().remove(name).unwrap();
 }

@@ -104,14 +104,18 @@ fn meta_has_format_1_until_a_log_start_is_about_to_be_written() {
 }
 
 #[test]
-fn meta_has_format_4_for_good_once_the_log_reaches_level_7() {
+fn meta_has_the_format_of_a_level_for_good_once_the_log_reaches_it() {
     use crate::ids::{Level, ProcessId, RunId};
     use crate::types::{control::Control, payload};
     let origin = payload::Origin { process: ProcessId(0), run: RunId(1) };
-    let [six, seven] = [Level::EPOCHS, Level::WATERMARK].map(Control::encode_level);
-    for (body, format) in
-        [(&six[..], "format 1"), (&seven, "format 4"), (Control::TAKEOVER, "format 4")]
-    {
+    let [six, seven, ten, eleven] = [6, 7, 10, 11].map(Level).map(Control::encode_level);
+    for (body, format) in [
+        (&six[..], "format 1"),
+        (&seven, "format 4"),
+        (Control::TAKEOVER, "format 4"),
+        (&ten, "format 6"),
+        (&eleven, "format 7"),
+    ] {
         let (files, mut writes) = (SimulatedFiles::new(), twenty_entries());
         writes.last_mut().unwrap().entries[0].data = payload::encode_control(origin, body);
         open(&files).unwrap().1.append(&writes).unwrap();
@@ -127,10 +131,10 @@ fn a_directory_of_a_later_format_is_refused_and_left_as_it_is() {
     open(&files).unwrap().1.close().unwrap();
     let directory = Directory::open(&files, Path::new(DIRECTORY)).unwrap();
     let meta = Meta::read(&directory).unwrap().unwrap();
-    Meta { format: 7, ..meta }.write(&directory).unwrap();
+    Meta { format: 8, ..meta }.write(&directory).unwrap();
     let error = open(&files).map(drop).unwrap_err();
-    assert!(matches!(error, DiskError::Format { found: 7, expected: 6, .. }), "{error}");
-    assert!(meta_says(&files, "format 7"));
+    assert!(matches!(error, DiskError::Format { found: 8, expected: 7, .. }), "{error}");
+    assert!(meta_says(&files, "format 8"));
 }
 
 #[test]
