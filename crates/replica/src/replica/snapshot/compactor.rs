@@ -160,6 +160,11 @@ impl Compactor {
         need.filter(|_| self.follows_snapshots(policy))
     }
 
+    /// A long replay has made a snapshot due, which an early checkpoint follows.
+    pub fn has_early_checkpoints(&self, policy: Policy<'_>) -> bool {
+        self.replay_mark > LogIndex(0) && self.follows_snapshots(policy)
+    }
+
     pub fn is_checkpoint_near(&self, policy: Policy<'_>) -> bool {
         self.is_enabled(policy) && self.checkpoints.growth() >= self.log_disk_bytes / 2
     }
