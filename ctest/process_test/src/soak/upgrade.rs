@@ -1,5 +1,6 @@
 //! A rolling upgrade and a rollback, under load and with compacted logs.
 
+use std::fs;
 use std::path::Path;
 
 use crate::cases::snapshots::rebuilds::{close_gap, lose_the_disk_of, outrun_the_snapshots};
@@ -101,6 +102,9 @@ fn refuse_a_rollback(shard: &mut Shard, old: &Path, new: &Path) {
     let [_, follower, _] = shard.roles();
     shard[follower].shut_down();
     shard.use_version(old, None);
+    // This start has only the settings in the file.
+    let text = fs::read_to_string(shard.path("shard.yml")).unwrap();
+    fs::write(shard.path("shard.yml"), text + "raft: {shard_name: upgraded}\n").unwrap();
     let refusal = shard.failed_start(follower);
     assert!(refusal.contains("has log format 7"), "{refusal}");
     shard.use_version(new, None);
