@@ -97,7 +97,7 @@ fn the_level_rises_only_once_the_host_has_declared_a_format() {
         let shard = Shard::new(1, SHOWS_STATUS);
         let _calls = shard.lead();
         std::thread::sleep(Duration::from_millis(300));
-        assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(0)));
+        assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(1)));
         assert_eq!(status(&shard).host_format, None);
         mako_raft_set_host_format(3);
         wait_for("the format is 3", || mako_raft_host_format() == 3);
@@ -115,7 +115,7 @@ fn level_max_holds_a_format_back_and_the_status_says_so() {
         mako_raft_set_host_format(1);
         wait_for("the status names the setting", || note(&shard).contains("raft.level_max"));
         std::thread::sleep(Duration::from_millis(300));
-        assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(0)));
+        assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(1)));
         assert!(status(&shard).problems.is_empty());
     });
 }

@@ -101,7 +101,7 @@ fn a_leader_whose_admission_was_not_applied_yet_is_believed() {
 /// A leader whose follower has acknowledged an entry, the fifth, that is not on the leader's own
 /// disk yet, when another run of the follower connects.
 fn leader_whose_follower_restarted() -> Bench {
-    let mut bench = Bench::leader(true, 3);
+    let mut bench = Bench::leader(true, 2);
     let term = bench.term();
     let answer = |index| Message { term, index, ..Message::default() };
     bench.raft(LIAR, MessageType::MsgAppendResponse, answer(4));
