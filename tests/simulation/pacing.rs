@@ -8,6 +8,7 @@ use mako_raft::types::snapshot::{Activity, DatabaseState, RequestState};
 use crate::script::{bank, process, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
+use crate::sim::faults::links::{block, both_ways};
 use crate::sim::operator;
 use crate::sim::plan::Feature::{Capture, Discovery, Disks, LiveScan, Reload, Snapshots};
 use crate::sim::plan::Plan;
@@ -147,6 +148,17 @@ fn an_operator_or_a_filling_disk_ends_the_pacing() -> Checked {
         let ms = step_until(&mut world, 20_000, is_done);
         assert!(ms < 2 * FULL_SPEED_MS, "{activity:?}: {ms} ms");
     }
+    Ok(())
+}
+
+#[test]
+fn the_leader_passes_on_the_urgency_of_a_follower_that_cannot_reach_the_saver() -> Checked {
+    let mut world = deployed(production(1_000, 76))?;
+    let saver = run_into(&mut world, Activity::Saving)?;
+    assert!(process(&world, saver).applier.has_paced_save());
+    block(&mut world, &both_ways(&[1], &[2]));
+    assert_eq!(world.ask(3 - saver, |it| it.request_snapshot(false)), Some(Ok(())));
+    assert!(step_until(&mut world, 1_000, |it| !process(it, saver).applier.has_paced_save()) < 20);
     Ok(())
 }
 

@@ -47,6 +47,9 @@ pub struct Pacer {
     gain_per_s: u64,
     /// That of the shard. `None` if nothing is paced.
     leeway_ms: Option<u64>,
+    /// The number of peers that advertised before this snapshot became due. `None` once that has
+    /// changed: a rebuild may follow, which a new process learns only after it has joined.
+    peers: Option<usize>,
     turn: Option<Turn>,
     stalled: Vec<ProcessId>,
     /// The pace that the store was last given for the draft.
@@ -92,7 +95,10 @@ impl Pacer {
         }
         let all = || sources.all().map(|(_, its)| its.leeway).chain([own]);
         self.leeway_ms = all().filter_map(|it| it?.ms).min();
-        self.leeway_ms.take_if(|_| all().any(|it| it.is_none()));
+        let (peers, is_urgent) = (sources.all().count(), all().any(|it| it.is_none()));
+        let is_idle = self.leeway_ms.is_none() && !is_urgent;
+        self.peers = (is_idle || self.peers == Some(peers)).then_some(peers);
+        self.leeway_ms.take_if(|_| is_urgent || self.peers.is_none());
     }
 
     /// The rate that is needed for `bytes`, and then for `copies` whole snapshots.

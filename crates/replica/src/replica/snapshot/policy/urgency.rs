@@ -13,8 +13,14 @@ impl Policy<'_> {
         leeway.ms = leeway.ms.into_iter().chain(self.replay_leeway_ms(view)).min();
         let is_urgent = self.is_awaited_by_recovery(view)
             || self.is_awaited_by_operator(view)
-            || self.is_delay_costly(view);
+            || self.is_delay_costly(view)
+            || self.may_be_awaited_elsewhere(view);
         (!is_urgent).then_some(leeway)
+    }
+
+    /// The leader speaks for a follower that cannot reach the saver. Without one, nobody does.
+    fn may_be_awaited_elsewhere(&self, view: &View) -> bool {
+        view.leader.is_none() || view.is_leader() && self.sources.any(|its| its.leeway.is_none())
     }
 
     fn is_awaited_by_recovery(&self, view: &View) -> bool {
