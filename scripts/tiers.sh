@@ -5,6 +5,7 @@
 long_rust_tests=(
   profiles::whole_ranges::
   slow_hosts::a_message_waits_
+  pacing::a_database_of_20_gb
   profiles::a_calm_shard
   profiles::old_members_reach
   profiles::every_rare_situation
