@@ -194,6 +194,7 @@ void run(const std::vector<std::string>& arguments) {
 
   const std::shared_ptr<mako_raft::Database> database = mako_raft::Database::open();
   std::vector<Table*> accounts;
+  accounts.reserve(mako_raft::Database::shards());
   for (unsigned shard = 0; shard < mako_raft::Database::shards(); ++shard) {
     accounts.push_back(&database->open_table("accounts", shard));
   }
@@ -201,6 +202,7 @@ void run(const std::vector<std::string>& arguments) {
                      arguments.size() > 4 ? std::stoll(arguments[4]) : 100'000};
   database->start();
   std::vector<std::thread> workers;
+  workers.reserve(database->workers());
   for (unsigned id = 0; id < database->workers(); ++id) workers.emplace_back(work, bank, id);
 
   mako_raft::Database::wait_for_exit();

@@ -154,7 +154,8 @@ int listen_at(uint16_t port) {
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_port = htons(port);
-  const bool listens = setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+  const bool listens = socket >= 0 &&
+                       setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
                        bind(socket, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0 &&
                        listen(socket, SOMAXCONN) == 0;
   return listens ? socket : -1;

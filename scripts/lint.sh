@@ -74,7 +74,11 @@ lint_python() {
 }
 
 lint_other_languages() {
-  need_libevent clang-format clang-tidy shellcheck
+  need_libevent clang-format shellcheck
+  # This version skips the system's headers, which halves its time.
+  local tidy=clang-tidy-22
+  apt-cache show "$tidy" >/dev/null 2>&1 || tidy=clang-tidy
+  need_tools "$tidy"
   [ -e /usr/include/openssl/evp.h ] || need_tools libssl-dev
   lint_python || failed=1
   local file scripts
@@ -83,9 +87,10 @@ lint_other_languages() {
   done < <(linted '*.cc' '*.h' '*.c' | grep -vx include/mako_raft.h)
   mapfile -t scripts < <(linted '*.sh' .ci/run)
   shellcheck -x "${scripts[@]}" || failed=1
-  # With the CPU time that clippy leaves, which uses one core for much of its run.
-  linted '*.cc' |
-    nice -n 19 xargs -P "$(nproc)" -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in \
+  # With the CPU time that clippy leaves, which uses one core for much of its run. The programs of earlier releases are
+  # named after their commits, and must stay as they are.
+  linted '*.cc' | grep -vE '_[0-9a-f]{8}\.cc$' |
+    nice -n 19 xargs -P "$(nproc)" -I '{}' "$tidy" --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in \
       -Iexamples/kv_server -Xclang -analyzer-config -Xclang "mode=$analysis" 2>/dev/null || failed=1
   return "$failed"
 }

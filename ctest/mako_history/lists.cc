@@ -227,6 +227,7 @@ void run(const std::vector<std::string>& arguments) {
 
   const std::shared_ptr<Database> database = Database::open();
   std::vector<ShardTables> shards;
+  shards.reserve(Database::shards());
   for (uint32_t shard = 0; shard < Database::shards(); ++shard) {
     shards.push_back(
         {shard, database->open_table("lists", shard), database->open_table("counters", shard)});

@@ -254,6 +254,7 @@ std::string request_check(const std::string& path, int id) {
   address.sun_family = AF_UNIX;
   path.copy(address.sun_path, sizeof address.sun_path - 1);
   const int stream = socket(AF_UNIX, SOCK_STREAM, 0);
+  CHECK(stream >= 0);
   CHECK(connect(stream, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0);
   CHECK(dprintf(stream, "POST /check/%d HTTP/1.1\r\n\r\n", id) > 0);
   std::string reply;

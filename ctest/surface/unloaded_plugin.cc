@@ -38,7 +38,7 @@ int main(int argc, char **argv) {
     CHECK(dlopen(argv[1], RTLD_NOW | RTLD_NOLOAD) == nullptr);
     // Other memory comes to lie where the plugin was.
     for (int piece = 0; piece < 64; ++piece)
-      (void)mmap(nullptr, 1 << 16, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+      CHECK(mmap(nullptr, 1 << 16, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) != MAP_FAILED);
   }
   CHECK(remove(path.c_str()) == 0 && rmdir(directory) == 0);
   puts("passed");
