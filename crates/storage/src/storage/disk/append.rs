@@ -7,7 +7,7 @@ use std::sync::Arc;
 use raft::eraftpb::{Entry, HardState};
 
 use super::appender::Appender;
-use super::checkpoint::{Checkpoint, Removals};
+use super::checkpoint::Checkpoint;
 use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{FileSystem, LockError, LockGuard, LogFile, OpenMode};
@@ -79,6 +79,8 @@ pub struct DiskLog {
     offset: u64,
     /// Everything before this is known to be synced.
     synced: Position,
+    /// How far the segment in use is synced. That counts once the one before it is sealed.
+    synced_offset: u32,
     /// The last position that was given to the file `SYNCED`.
     marked: Position,
     /// Written to the segment and not synced, in bytes.
@@ -96,7 +98,6 @@ pub struct DiskLog {
     membership: Option<Arc<(Lineage, MemberId)>>,
     /// The places at which the log could begin, ascending.
     checkpoints: Vec<Checkpoint>,
-    removals: Removals,
     first_segment: u32,
     /// Of the first entry, be it there or still to come.
     first_index: u64,
@@ -199,7 +200,7 @@ impl DiskLog {
             closed: found.closed,
             membership: found.membership.map(Arc::new),
             checkpoints: found.checkpoints,
-            removals: Removals::default(),
+            synced_offset: RECORDS_START as u32,
             first_segment: found.first_segment,
             first_index,
             last_index,
@@ -384,14 +385,11 @@ impl DiskLog {
             publish(&mut self.shared.index.write(), &mut self.checkpoints, &placed);
         }
         for record in placed.iter().filter(|record| record.log_start.is_some() && !record.is_checkpoint) {
-            (self.first_segment, self.removals) = (record.at.segment, Removals::default());
+            self.first_segment = record.at.segment;
             self.shared.close_before(self.first_segment);
             self.upkeep.remove_before(self.first_segment, 0);
         }
-        writes.iter().filter_map(|write| write.cut).for_each(|index| self.cut(index.0));
-        if let Some(removal) = self.removals.take_due(self.synced) {
-            self.upkeep.remove_before(removal.before_segment, removal.spares_wanted);
-        }
+        writes.iter().filter_map(|write| write.cut).try_for_each(|index| self.cut(index.0))?;
         let new_bytes: u64 = placed.iter().filter(|record| record.log_start.is_none()).map(|record| record.bytes).sum();
         if new_bytes > 0 {
             self.preparer.room_left().record_write(new_bytes, self.last_index > self.commit);
@@ -407,17 +405,25 @@ impl DiskLog {
 
     /// The log begins with the checkpoint at this index from now on. One that is not there any more changes nothing: the next
     /// cut goes further.
-    fn cut(&mut self, index: u64) {
-        let Some(at) = self.checkpoints.iter().position(|checkpoint| checkpoint.index() == index) else { return };
+    fn cut(&mut self, index: u64) -> Result<(), DiskError> {
+        let Some(at) = self.checkpoints.iter().position(|checkpoint| checkpoint.index() == index) else { return Ok(()) };
+        // Otherwise a power cut could leave a log without a beginning. Under load, it has long been synced.
+        if self.checkpoints[at].at >= self.synced {
+            self.look_at_sealed(true)?;
+            self.sync_if(self.checkpoints[at].at >= self.synced)?;
+        }
         self.checkpoints.drain(..at);
         let (term, segment) = (self.checkpoints[0].start.term.0, self.checkpoints[0].segment);
         (self.first_index, self.first_segment) = (index + 1, segment);
         self.shared.index.write().cut((index, term));
         self.shared.close_before(segment);
+        // The next compaction is due after as many segments as lie between two checkpoints.
+        let spares = self.checkpoints.get(1).map_or(0, |next| next.segment.saturating_sub(segment).max(1));
         match self.snapshots.ensure_state_file() {
-            Ok(()) => self.removals.add(&self.checkpoints[0], self.checkpoints.get(1)),
+            Ok(()) => self.upkeep.remove_before(segment, spares as usize),
             Err(reason) => log::warn!("old segments stay until the next compaction: {reason}"),
         }
+        Ok(())
     }
 
     /// Gives the directory to another process or shard, before its first write for that one.
@@ -539,7 +545,7 @@ impl DiskLog {
     /// Learns whether the segment before this one has been synced, or could not be.
     fn look_at_sealed(&mut self, waits: bool) -> Result<(), DiskError> {
         if self.preparer.is_sealed(waits)? {
-            self.synced = self.synced.max(Position { segment: self.segment.number, offset: RECORDS_START as u32 });
+            self.synced = self.synced.max(Position { segment: self.segment.number, offset: self.synced_offset });
         }
         Ok(())
     }
@@ -590,11 +596,8 @@ impl DiskLog {
         self.segment.sync()?;
         self.preparer.wrote(self.unsynced_bytes);
         self.unsynced_bytes = 0;
-        self.look_at_sealed(self.options.durability == Durability::Fsync)?;
-        if self.synced.segment == self.segment.number {
-            self.synced.offset = self.offset as u32;
-        }
-        Ok(())
+        self.synced_offset = self.offset as u32;
+        self.look_at_sealed(self.options.durability == Durability::Fsync)
     }
 
     /// Writes what is gathered, and continues in the next segment, which is durable before this one says so. The two are
@@ -612,7 +615,7 @@ impl DiskLog {
         self.preparer.seal(full, spare_bytes);
         self.unsynced_bytes = 0;
         self.offset = RECORDS_START;
-        self.forgotten = 0;
+        (self.forgotten, self.synced_offset) = (0, RECORDS_START as u32);
         self.capacity = self.lengths.of(self.segment.number);
         Ok(())
     }

@@ -8,8 +8,6 @@
 //! - Below level 11, a checkpoint starts a segment, repeats its tail and is synced at once, because
 //!   earlier releases remove every segment before it.
 
-use std::collections::VecDeque;
-
 use super::index::LogIndex;
 use super::record::Position;
 use crate::types::log_start::LogStart;
@@ -39,35 +37,5 @@ impl Checkpoint {
     pub fn add_to(self, checkpoints: &mut Vec<Checkpoint>) {
         checkpoints.retain(|earlier| earlier.index() < self.index());
         checkpoints.push(self);
-    }
-}
-
-/// The removal of the segments that a compaction has made unnecessary.
-pub(super) struct Removal {
-    pub before_segment: u32,
-    pub spares_wanted: usize,
-    checkpoint_at: Position,
-}
-
-/// Removals wait here until their checkpoints are synced, or a power cut could leave a log without
-/// a beginning. A compaction uses an old checkpoint, so they rarely have to wait.
-#[derive(Default)]
-pub(super) struct Removals(VecDeque<Removal>);
-
-impl Removals {
-    pub fn add(&mut self, checkpoint: &Checkpoint, next: Option<&Checkpoint>) {
-        // The next compaction is due after as many segments as lie between two checkpoints.
-        let distance = next.map_or(0, |it| it.segment.saturating_sub(checkpoint.segment).max(1));
-        self.0.push_back(Removal {
-            before_segment: checkpoint.segment,
-            spares_wanted: distance as usize,
-            checkpoint_at: checkpoint.at,
-        });
-    }
-
-    /// The furthest removal that is safe once everything before `synced` is on the disk.
-    pub fn take_due(&mut self, synced: Position) -> Option<Removal> {
-        let due = self.0.partition_point(|removal| removal.checkpoint_at < synced);
-        self.0.drain(..due).next_back()
     }
 }

@@ -66,12 +66,20 @@ fn a_checkpoint_takes_one_small_write_and_no_sync() {
 }
 
 #[test]
-fn segments_are_removed_only_once_the_checkpoint_is_synced() {
-    let (files, mut log) = log_through(29);
-    log.append(&[light(14), cut(14)]).unwrap();
-    assert_eq!(numbers(&files)[0], 1);
-    log.append(&entries(30, 30)).unwrap();
-    assert!(numbers(&files)[0] > 2);
+fn a_compaction_syncs_its_checkpoint_and_removes_segments_without_a_further_write() {
+    for durability in [Durability::Fsync, Durability::Os] {
+        let files = SimulatedFiles::new();
+        let (_, mut log) = open_with(&files, DiskOptions { durability, ..options() }).unwrap();
+        log.append(&[first_write()]).unwrap();
+        log.append(&entries(1, 29)).unwrap();
+        log.append(&[light(14), cut(14)]).unwrap();
+        assert!(numbers(&files)[0] > 2);
+        for seed in 0..16 {
+            let copy = files.fork();
+            copy.crash(seed);
+            assert_eq!(start_index(&recover(&copy)), 14);
+        }
+    }
 }
 
 #[test]
