@@ -358,7 +358,7 @@ typedef void (*mako_raft_save_callback)(void *context,
 // The snapshot is already in the local store, and with raft.data_dir it is durable.
 //
 // Called on the partition's own thread, while no log callback of any partition runs: at the start, if
-// this process has missed logs, and to reload a former leader (MAKO_RAFT_STEP_DOWN_RELOAD). Returns true
+// this process has missed logs or is far behind, and to reload a former leader (MAKO_RAFT_STEP_DOWN_RELOAD). Returns true
 // if everything was read and loaded. After false, or a failed read, it is called again later.
 // Leadership is never announced, and no log delivered, before all partitions are loaded.
 typedef bool (*mako_raft_load_callback)(void *context,

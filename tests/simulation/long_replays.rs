@@ -111,19 +111,27 @@ fn the_log_is_kept_for_an_absent_follower_and_a_restart_still_uses_the_snapshot(
 
 #[test]
 fn a_wiped_replica_loads_a_current_snapshot_and_keeps_its_entries() -> Checked {
-    // The host has declared nothing, so the Raft log on disk stays whole too.
-    for features in [&[][..], &[Disks]] {
-        let mut world = after_seconds(plan(features), 15)?;
-        world.cx.has_load = false;
-        world.run_ms(2_000)?;
-        operator::request_snapshot(&mut world, 1)?;
-        world.run_ms(500)?;
-        let saves = world.count(Count::Save);
-        replace(&mut world, 2);
-        assert!(recovery_ms(&mut world) < 3_000);
-        assert_eq!((world.count(Count::Shortcut), world.count(Count::Save)), (1, saves));
-        assert_eq!(log_start(&world, 2), 0);
-    }
+    let mut world = after_seconds(plan(&[SavesAsLeader]), 15)?;
+    world.cx.has_load = false;
+    world.run_ms(2_000)?;
+    operator::request_snapshot(&mut world, 1)?;
+    world.run_ms(500)?;
+    let saves = world.count(Count::Save);
+    replace(&mut world, 2);
+    assert!(recovery_ms(&mut world) < 3_000);
+    assert_eq!((world.count(Count::Shortcut), world.count(Count::Save)), (1, saves));
+    assert_eq!(log_start(&world, 2), 0);
+    Ok(())
+}
+
+/// One early log of such a host would invalidate a load, and rule out another.
+#[test]
+fn a_host_that_has_declared_nothing_keeps_its_log_and_replays_it() -> Checked {
+    let mut world = after_seconds(plan(&[Disks]), 15)?;
+    world.cx.has_load = false;
+    replace(&mut world, 2);
+    recovery_ms(&mut world);
+    assert_eq!((world.count(Count::Load), log_start(&world, 2)), (0, 0));
     Ok(())
 }
 
@@ -177,7 +185,7 @@ fn a_bank_skips_to_a_live_scan() -> Checked {
 
 #[test]
 fn without_a_snapshot_the_status_estimates_the_replay_and_the_leader_is_not_paused() -> Checked {
-    let mut world = after_seconds(plan(&[Pause]), 12)?;
+    let mut world = after_seconds(plan(&[Pause, Reload]), 12)?;
     (world.cx.has_load, world.machines[1].defects.saves_fail) = (false, true);
     replace(&mut world, 2);
     world.run_ms(2_000)?;
@@ -281,7 +289,8 @@ fn an_upgraded_follower_gets_its_snapshots_from_replicas_of_the_previous_release
 
 #[test]
 fn a_due_snapshot_is_paced_to_half_the_interval_unless_a_follower_waits_for_it() -> Checked {
-    let mut plan = Plan { part_bytes: 1_000_000, has_equal_parts: true, ..plan(&[Capture, Disks]) };
+    let mut plan =
+        Plan { part_bytes: 1_000_000, has_equal_parts: true, ..plan(&[Capture, Disks, Reload]) };
     (plan.limits.long_replay_ms, plan.limits.paced_bytes_per_s_min) =
         (Some(6_000), Some(256 << 10));
     let mut world = after_seconds(plan, 15)?;
@@ -291,6 +300,6 @@ fn a_due_snapshot_is_paced_to_half_the_interval_unless_a_follower_waits_for_it()
     let ms = step_until(&mut world, 50_000, |it| (0..3).all(|machine| stored(it, machine) > old));
     assert!((2_000..4_000).contains(&ms), "{ms} ms");
     replace(&mut world, 2);
-    assert!(world.run_to(Count::Shortcut, 2_000)?.is_some());
+    assert!(world.run_to(Count::Load, 2_000)?.is_some());
     Ok(())
 }

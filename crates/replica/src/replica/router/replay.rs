@@ -45,7 +45,8 @@ impl Replica {
             long_replay_ms: self.config.limits.long_replay_ms.filter(|_| is_enabled),
             backlog: self.replay_progress(),
             lags: self.own_progress.lags(self.now()),
-            can_load: !self.histories.has_failed_load()
+            can_load: self.host.may_skip_replay()
+                && !self.histories.has_failed_load()
                 && !self.replay_meter.has_blocked_callback(),
             hears_all_voters: self.hears_voters_of_leader(),
             schedules: self.schedules_replay_saves(),
