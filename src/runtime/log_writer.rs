@@ -11,7 +11,7 @@
 //! quick ([`DiskPace`]) and nothing is queued, the loop writes by itself. Only the loop gives writes, and it
 //! writes by itself only when the thread has finished all it was given: the order is that of giving.
 //!
-//! On a long link, the replica lets writes wait for later ones (`replica/timing/sync_schedule.rs`).
+//! On a long link, the replica lets writes wait for later ones (`replica/replication/sync_schedule.rs`).
 
 mod disk_pace;
 

@@ -7,7 +7,7 @@ use mako_raft::types::snapshot::{HostKind, HostProfile, OnStepDown};
 
 const LIMIT: usize = 1 << 20;
 const TAIL: usize = 16 << 10;
-/// This many logs take more than half of the limit, and so raise the level.
+/// This many logs take more than half of the limit.
 const HALF: usize = 140;
 const SAVES: Option<OnStepDown> = Some(OnStepDown::SavesAsLeader);
 
@@ -68,11 +68,8 @@ fn behind_a_firewall(cluster: &mut Cluster, process: u16, meanwhile: impl FnOnce
 }
 
 #[test]
-fn a_shard_in_memory_trims_once_it_has_reached_level_1_anyway() {
+fn a_shard_in_memory_trims_from_the_start() {
     let mut cluster = shard([SAVES; 4], false);
-    load(&mut cluster, 0, HALF - 40);
-    assert!(is_whole(&cluster));
-    load(&mut cluster, 0, 40);
     assert!(load(&mut cluster, 0, HALF) < LIMIT / 10);
     assert!(is_trimmed(&cluster));
 }

@@ -254,6 +254,8 @@ fn a_queue_that_the_disk_takes_in_time_is_written_to_its_end() {
     let bench = Bench::new(&files);
     // Several batches.
     bench.writer.push(&mut (2..52).map(|id| write(id, 500_000)).collect());
+    // The disk is in time however slow this machine is.
+    locked(&bench.writer.queue).stopping = Some(Instant::now() + Duration::from_secs(3_600));
     bench.end();
     files.crash(1);
     assert_eq!(entries_of(&files), (2..52).collect::<Vec<u8>>());

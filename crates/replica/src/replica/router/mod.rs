@@ -77,6 +77,7 @@ use super::output::{Event, Outputs, PeerView, Role, Severity, Status, WaitsFor};
 use super::phase::Phase;
 use super::pressure::Pressure;
 use super::reads::Barriers;
+use super::replication::sync_schedule::SyncSchedule;
 use super::replication::{reports, Reporter};
 use super::snapshot::{Compactor, Policy, Restart, Snapshots};
 use super::status::{self, WaitLog};
@@ -87,7 +88,6 @@ use super::timing::link_monitor::LinkMonitor;
 use super::timing::marks::Marks;
 use super::timing::own_progress::OwnProgress;
 use super::timing::replay_meter::ReplayMeter;
-use super::timing::sync_schedule::SyncSchedule;
 use super::transfer::{Drain, Setbacks, Transfer, TransferRequests};
 
 /// Facts about this start of the process.

@@ -15,9 +15,9 @@ use crate::replica::output::{Event, Outputs, Severity, WorkItem, Write};
 use crate::replica::payload::implied_level;
 use crate::replica::phase::Phase;
 use crate::replica::reads::{self, Exchange, Obstacle};
+use crate::replica::replication::sync_schedule;
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot;
-use crate::replica::timing::sync_schedule;
 use crate::storage::memory::ENTRY_OVERHEAD_BYTES;
 use crate::types::snapshot::DatabaseState;
 

@@ -9,7 +9,6 @@
 //! - `marks.rs`: where the log was a moment ago
 //! - `delivery_lag.rs`: whether a follower's host could take over soon
 //! - `replay_meter.rs`: how long the logs would take to replay
-//! - `sync_schedule.rs`: how long a write may wait to share a sync
 //! - `backoff.rs`: the delay before an operation that has failed is tried again
 
 pub(super) mod backoff;
@@ -24,4 +23,3 @@ pub(super) mod own_progress;
 mod pace;
 pub(super) mod replay_meter;
 pub(super) mod round_trips;
-pub(super) mod sync_schedule;
