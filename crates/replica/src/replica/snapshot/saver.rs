@@ -55,6 +55,8 @@ struct Save {
     awaits_commit: bool,
     /// The time that pacing has added.
     delay_ms: u64,
+    /// The time that the host took for the logs before the save.
+    queued_ms: u64,
 }
 
 /// The host's threads write a snapshot. They can outlast a cancelled save.
@@ -91,7 +93,7 @@ pub struct Saver {
     discarded_scan: Option<LogIndex>,
     completed: u64,
     failed: u64,
-    /// What the last save would have taken at full speed, and what pacing added to that.
+    /// What the last save would have taken at full speed, and what waiting added to that.
     last_duration_ms: u64,
     last_delay_ms: u64,
 }
@@ -227,6 +229,7 @@ impl Saver {
             stage: Stage::Pending(index),
             awaits_commit: false,
             delay_ms: 0,
+            queued_ms: 0,
         });
     }
 
@@ -243,6 +246,10 @@ impl Saver {
     pub fn poll(&mut self, newest_elsewhere: Option<LogIndex>, view: &View, out: &mut Actions) {
         self.backoff.poll(view.applied, view.now);
         self.poll_commit(view, out);
+        let is_queued = self.draft().is_some_and(|draft| view.processed < draft.start.index);
+        if let Some(save) = self.save.as_mut().filter(|_| is_queued) {
+            save.queued_ms = view.ms_since(save.since);
+        }
         let idle_ms = view.ms_since(self.last_progress);
         let is_overtaken = |draft: &Draft| Some(draft.start.index) <= newest_elsewhere;
         if idle_ms >= STALLED_SAVE_MS && self.draft().is_some_and(is_overtaken) {
@@ -361,8 +368,9 @@ impl Saver {
     pub fn stored(&mut self, index: LogIndex, bytes: u64, view: &View, out: &mut Actions) {
         let Some(save) = self.save.take() else { return };
         let took_ms = view.ms_since(save.since);
-        self.last_duration_ms = took_ms.saturating_sub(save.delay_ms).max(1);
-        (self.completed, self.last_delay_ms) = (self.completed + 1, save.delay_ms);
+        let delay_ms = (save.delay_ms + save.queued_ms).min(took_ms);
+        self.last_duration_ms = (took_ms - delay_ms).max(1);
+        (self.completed, self.last_delay_ms) = (self.completed + 1, delay_ms);
         self.backoff.reset();
         out.info(format!("saved a snapshot at entry {index}: {bytes} bytes in {took_ms} ms"));
     }
