@@ -306,6 +306,9 @@ impl Replica {
         }
         let is_dropped = match message.get_msg_type() {
             MessageType::MsgRequestPreVote | MessageType::MsgRequestVote => {
+                if message.context == raft::CAMPAIGN_TRANSFER {
+                    self.setbacks.transfer_seen(self.now());
+                }
                 !self.on_vote_request(&message)
             }
             MessageType::MsgAppend => !message.entries.is_empty() && self.discards_appends(),

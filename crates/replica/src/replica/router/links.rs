@@ -143,7 +143,6 @@ impl Replica {
             self.setbacks.end_trial();
         }
         let (Some(leader), now) = (self.leader_process(), self.now()) else { return };
-        // The others do not see why a leader yields, but only it would repeat that move.
         if leader == self.config.me && self.transfer.is_active() {
             self.setbacks.move_seen(now);
         }

@@ -40,6 +40,14 @@ impl Setbacks {
         self.move_seen_at = Some(now);
     }
 
+    /// A candidate says that it was handed leadership. The voters do not see why, and a leader that is
+    /// on trial may be giving way because it fails.
+    pub fn transfer_seen(&mut self, now: Time) {
+        if self.trial_began_at.is_none_or(|at| now.millis_since(at) >= TRIAL_MS) {
+            self.move_seen(now);
+        }
+    }
+
     /// The last leader, while the end of its leadership would be a failure.
     pub fn on_trial(&self) -> Option<ProcessId> {
         self.trial_began_at.and(self.leader)
