@@ -12,6 +12,11 @@ long_rust_tests=(
   profiles::long_replays_
   long_replays::a_recovery_with_the_default_limits_
   long_replays::a_wiped_replica_loads_a_current_snapshot_instead_
+  cluster::a_host_that_breaks_a_rule_
+  takeover::seeds_pass_
+  takeover::a_cluster_serves_with_any_one_link_
+  histories::a_replica_that_contradicts_a_restored_majority_
+  damage::the_same_holds_with_reused_segments
   the_service_is_measured_
   page::the_page_
   real_crashes::on_ramfs
