@@ -24,6 +24,8 @@ pub struct TcpState {
     pub congestion_window: usize,
     /// The slow start threshold is set, as it is after a loss or a congestion mark.
     pub has_slowed_down: bool,
+    /// The congestion window is below that threshold, as it also is after a pause.
+    pub is_in_slow_start: bool,
     /// The bytes that are in flight or wait in the socket.
     pub queued: usize,
     /// The lowest round trip in the last few minutes.
@@ -81,6 +83,7 @@ pub fn state(socket: impl AsFd) -> Option<TcpState> {
         window: bytes(window).min(receiver),
         congestion_window: bytes(window),
         has_slowed_down: field(76)? < NO_THRESHOLD,
+        is_in_slow_start: window < field(76)?,
         queued: bytes(in_flight) + unsent as usize,
         min_round_trip_us: min_round_trip_us.min(round_trip_us).into(),
         round_trip_us: round_trip_us.into(),

@@ -23,6 +23,9 @@ use crate::transport::TransportCounters;
 const SEGMENT_BYTES_MAX: usize = 512 << 10;
 /// A smaller space is not worth a segment.
 const SPACE_BYTES_MIN: usize = 4 << 10;
+/// A connection in slow start is *cold* below this window. Its acknowledgements arrive together,
+/// once in a round trip.
+const COLD_WINDOW_BYTES: usize = 1 << 20;
 /// The kernel is asked about a connection at most this often.
 pub const REFRESH_US: u64 = 1_000;
 
@@ -34,6 +37,18 @@ pub enum Fill {
     Window,
     /// An eighth more, so that TCP has something to send between two turns of the event loop.
     Overloaded,
+}
+
+impl Fill {
+    /// The bytes that a connection may hold. A cold one keeps a margin for TLS and for partly filled
+    /// packets, because a single byte beyond its window would stop the link for a round trip.
+    fn limit(self, window: usize, is_in_slow_start: bool) -> usize {
+        match self {
+            _ if is_in_slow_start && window < COLD_WINDOW_BYTES => window - window / 8,
+            Self::Window => window,
+            Self::Overloaded => window + window / 8,
+        }
+    }
 }
 
 /// The thread that writes to the socket.
@@ -60,6 +75,7 @@ pub struct Outbound {
     window: usize,
     queued: usize,
     free_buffer: usize,
+    is_in_slow_start: bool,
     refreshed_at: Option<Time>,
     round_trip_us: Option<u64>,
     retransmissions: u32,
@@ -92,6 +108,7 @@ impl Outbound {
             window: 0,
             queued: 0,
             free_buffer: 0,
+            is_in_slow_start: true,
             refreshed_at: None,
             round_trip_us: None,
             retransmissions: 0,
@@ -118,8 +135,8 @@ impl Outbound {
         let mut sent = 0;
         if self.unwritten.is_empty() && budget > 0 && sender.can_cut(barrier) {
             self.refresh(now);
-            let extra = if fill == Fill::Overloaded { self.window / 8 } else { 0 };
-            let space = (self.window + extra).saturating_sub(self.queued).min(self.free_buffer);
+            let limit = fill.limit(self.window, self.is_in_slow_start);
+            let space = limit.saturating_sub(self.queued).min(self.free_buffer);
             let is_worthwhile = space >= SPACE_BYTES_MIN || self.queued == 0 && space > 0;
             while is_worthwhile && sent < space.min(budget) && sender.can_cut(barrier) {
                 let bytes_max = (space.min(budget) - sent).min(SEGMENT_BYTES_MAX);
@@ -147,6 +164,7 @@ impl Outbound {
         let state = tcp::state(self.sink.socket());
         (self.window, self.queued) = state.map_or((4 << 20, 0), |it| (it.window, it.queued));
         self.queued += pending;
+        self.is_in_slow_start = state.is_some_and(|it| it.is_in_slow_start);
         if self.queued == 0 {
             // TCP probes a closed receive window only if it has something to send.
             self.window = self.window.max(SPACE_BYTES_MIN);
@@ -237,5 +255,20 @@ impl Outbound {
     /// TCP still has unacknowledged bytes. Closing the socket would hide their loss.
     pub fn has_queued(&self) -> bool {
         !self.is_flushed() || tcp::state(self.sink.socket()).is_some_and(|state| state.queued > 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_cold_connection_keeps_a_packet_of_its_window_free() {
+        const PACKET: usize = 1_448;
+        for fill in [Fill::Window, Fill::Overloaded] {
+            assert!(fill.limit(10 * PACKET, true) < 9 * PACKET);
+            assert!(fill.limit(10 * PACKET, false) >= 10 * PACKET);
+            assert!(fill.limit(4 << 20, true) >= 4 << 20);
+        }
     }
 }
