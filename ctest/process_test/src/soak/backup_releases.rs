@@ -7,8 +7,11 @@ use crate::shard::Plan;
 
 pub fn run(plan: Plan, old_bank: &Path, old_command: &Path) {
     let plan = backup::plan(plan).replicas(2);
+    // A local backup of 0.5.0 reads the data directory, and refuses the format of level 11.
+    let readable =
+        if plan.is_on_disk() { plan.clone().set("level_max", "10") } else { plan.clone() };
     for shards in [1, 2] {
-        let new = Bank::start(&plan, shards);
+        let new = Bank::start(&readable, shards);
         for options in variants(&new) {
             new.expect(new.begin_with(old_command, &options), Outcome::Current, "");
             // The replica confirms only a backup that it has prepared itself.
