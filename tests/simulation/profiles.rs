@@ -243,7 +243,11 @@ fn every_rare_situation_is_reached() {
             let mut world = World::new(plan, Detail::Nothing);
             world.awaited = awaited;
             awaited = passed(run_world(world)).awaited;
+            if !awaited.has(situation) {
+                println!("{situation:?}: seed {seed}");
+            }
         }
-        assert!(!awaited.has(situation), "no seed reaches {situation:?}: {}", situation.name());
     }
+    let missing: Vec<_> = Situation::ALL.iter().filter(|&&it| awaited.has(it)).collect();
+    assert!(missing.is_empty(), "no seed reaches {missing:?}");
 }
