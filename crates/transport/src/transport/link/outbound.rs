@@ -43,8 +43,9 @@ impl Fill {
     /// The bytes that a connection may hold. A cold one keeps a margin for TLS and for partly filled
     /// packets, because a single byte beyond its window would stop the link for a round trip.
     fn limit(self, window: usize, is_in_slow_start: bool) -> usize {
+        let margin = (window / 8).min(SPACE_BYTES_MIN + window / 64);
         match self {
-            _ if is_in_slow_start && window < COLD_WINDOW_BYTES => window - window / 8,
+            _ if is_in_slow_start && window < COLD_WINDOW_BYTES => window - margin,
             Self::Window => window,
             Self::Overloaded => window + window / 8,
         }
