@@ -10,11 +10,13 @@ use mako_raft::types::members::{MemberChange, MemberRequest, Verdict};
 use crate::script::{self, process, step_until};
 use crate::sim::checks::lineages::reachable_voters;
 use crate::sim::checks::recovery::finish;
-use crate::sim::faults::links::{block, both_ways};
+use crate::sim::faults::links::{block, both_ways, unblock};
 use crate::sim::operator::backup::Backup;
 use crate::sim::operator::members;
 use crate::sim::plan::Feature::{self, Careless, Discovery, Disks, Formats, Name, Reckless};
 use crate::sim::plan::Plan;
+use crate::sim::situations::Situation;
+use crate::sim::table::Set;
 use crate::sim::world::files::{address_of, render};
 use crate::sim::world::{MachineId, Software, World};
 
@@ -172,6 +174,26 @@ fn a_removal_waits_for_voters_that_fell_silent_just_before_it() {
     (3..5).for_each(|machine| set_frozen(&mut world, machine, false));
     assert_eq!(command(&mut world, change), Verdict::Done);
     finish(&mut world).unwrap();
+}
+
+#[test]
+fn a_leaving_member_with_the_longest_log_is_elected_and_then_removed() {
+    let mut world = serving(5);
+    (3..5).for_each(|machine| set_frozen(&mut world, machine, true));
+    let paths = both_ways(&[LEADER], &[3, 4]);
+    block(&mut world, &paths);
+    let request = MemberRequest { id: 1, change: MemberChange::Remove("p1".to_owned()) };
+    members::repeat(&mut world, LEADER, &request);
+    world.run_ms(3_000).unwrap();
+
+    world.awaited = Set::of(&[Situation::LeavingElected]);
+    (0..5).for_each(|machine| set_frozen(&mut world, machine, [LEADER, 2].contains(&machine)));
+    world.expect("p1 is elected", |it| !it.awaited.has(Situation::LeavingElected)).unwrap();
+
+    (0..5).for_each(|machine| set_frozen(&mut world, machine, false));
+    unblock(&mut world, &paths);
+    let is_removed = |it: &World| process(it, 2).status.voter_members.len() == 4;
+    world.expect("four voters serve", |it| is_removed(it) && it.is_serving()).unwrap();
 }
 
 /// The shard's only voter accepts connections but does not answer, so the upgraded process must not

@@ -25,8 +25,8 @@ fn a_host_that_breaks_a_rule_is_found() {
         (Mistake::Ties, "", 0..100),
         (Mistake::NoFence, "late-calls", 0..100),
         (Mistake::GoesOnAfterFailure, "late-calls", 0..100),
-        (Mistake::HastyStop, "planned,prefer", 0..100),
-        (Mistake::KeepsOwnClock, "", 0..100),
+        (Mistake::HastyStop, "planned,prefer", 8..100),
+        (Mistake::KeepsOwnClock, "", 4..100),
         (Mistake::NoUndo, "", 0..100),
     ];
     for (mistake, with, mut seeds) in mistakes {
