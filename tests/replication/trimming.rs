@@ -70,6 +70,10 @@ fn behind_a_firewall(cluster: &mut Cluster, process: u16, meanwhile: impl FnOnce
 #[test]
 fn a_shard_in_memory_trims_from_the_start() {
     let mut cluster = shard([SAVES; 4], false);
+    load(&mut cluster, 0, 20);
+    // The first saver keeps the entries after its snapshot for a second, in case a peer needs them.
+    cluster.run_ms(1_000);
+    assert!(is_trimmed(&cluster));
     assert!(load(&mut cluster, 0, HALF) < LIMIT / 10);
     assert!(is_trimmed(&cluster));
 }
