@@ -11,6 +11,8 @@ use crate::shard::{Plan, Storage};
 const LOGS_PER_S: u64 = 6;
 const APPLY_MS: u64 = 100;
 const HISTORIES: [u64; 2] = [100, 1_000];
+/// Status 0 allows a backlog of three seconds.
+const BACKLOG: u64 = 3_000 / APPLY_MS;
 const GOAL: Duration = Duration::from_secs(15);
 
 pub fn run(plan: Plan) {
@@ -40,7 +42,7 @@ pub fn run(plan: Plan) {
             shard.start(follower);
             shard.await_status();
             let (took, loads) = (began.elapsed(), shard[follower].get("loads"));
-            assert!(shard[follower].get("logs") >= logs, "the status was 0 too early");
+            assert!(shard[follower].get("logs") + BACKLOG >= logs, "the status was 0 too early");
             let replay_s = logs * APPLY_MS / 1_000;
             shard.say(&format!(
                 "{fault} after {logs} logs ({replay_s} s of replay): status 0 after {took:.1?}, with \
