@@ -50,6 +50,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         limits: Limits {
             state_bytes_per_s: settings.state_bytes_per_s,
             log_disk_bytes: settings.log_disk_bytes,
+            long_replay_ms: Some(settings.long_replay_ms).filter(|&ms| ms > 0),
             // Only a learner can be in several groups.
             log_memory_bytes: size(memory.log_bytes) / groups.len().max(1),
             queue_bytes: size(memory.queue_bytes),

@@ -303,3 +303,18 @@ fn a_due_snapshot_is_paced_to_half_the_interval_unless_a_follower_waits_for_it()
     assert!(world.run_to(Count::Load, 2_000)?.is_some());
     Ok(())
 }
+
+#[test]
+fn a_follower_in_memory_that_rejects_snapshots_is_told_how_to_replay() -> Checked {
+    let mut world = after_seconds(plan(&[SavesAsLeader]), 15)?;
+    (world.cx.has_load, world.machines[2].defects.loads_fail) = (false, true);
+    replace(&mut world, 2);
+    step_until(&mut world, 100_000, |it| {
+        status(it, 2).snapshot.advice.is_some_and(|text| text.contains("long_replay_ms: 0"))
+    });
+    world.cx.plan.limits.long_replay_ms = None;
+    replace(&mut world, 2);
+    recovery_ms(&mut world);
+    assert_eq!(status(&world, 2).snapshot.counters.failed_loads, 0);
+    Ok(())
+}

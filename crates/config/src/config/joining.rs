@@ -94,6 +94,7 @@ fn shared(settings: &Settings, topology: &Topology) -> Vec<(&'static str, String
         ("apply_backlog_ms", settings.apply_backlog_ms.to_string()),
         ("max_log_bytes", settings.max_log_bytes.to_string()),
         ("log_disk_bytes", settings.log_disk_bytes.to_string()),
+        ("long_replay_ms", settings.long_replay_ms.to_string()),
         ("compression", compression.to_owned()),
         ("on_step_down", on_step_down.to_owned()),
     ]
@@ -223,7 +224,7 @@ mod tests {
         let settings = "shard_name=x bootstrap=manual preferred_leader=b level_max=7 tick_ms=20 \
             heartbeat_ms=400 election_ms=2000 absent_ms=9000 fast_failover=false slow_member_ms=900 \
             pause_timeout_ms=8 check_interval_ms=7 max_log_bytes=1MiB log_disk_bytes=2MiB \
-            apply_backlog_ms=6 compression=lz4 on_step_down=undo";
+            apply_backlog_ms=6 long_replay_ms=0 compression=lz4 on_step_down=undo";
         let pairs = settings.split(' ').filter_map(|it| it.split_once('='));
         let member = pairs.fold(Builder::new("a"), |it, (key, value)| it.set(key, value));
         let text = text_of(member.clone());

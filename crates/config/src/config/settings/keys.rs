@@ -219,6 +219,13 @@ pub const KEYS: &[Key] = &[
         kind: Kind::Size { min: MIB, max: TIB, field: |settings| &mut settings.log_disk_bytes },
     },
     Key {
+        name: "long_replay_ms",
+        default: "10000",
+        about: "The shortest [replay](snapshots.md#long-replays) that a snapshot is saved to avoid. A follower may load one \
+                if it is behind by half of this. 0 turns both off.",
+        kind: Kind::Time { min: 0, max: HOUR_MS, field: |settings| &mut settings.long_replay_ms },
+    },
+    Key {
         name: "on_step_down",
         default: "unknown",
         about: "What the host does with executed transactions when it stops leading: see [snapshots](snapshots.md). \

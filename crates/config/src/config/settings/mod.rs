@@ -100,6 +100,8 @@ pub struct Settings {
     pub link_bytes_per_s: u64,
     /// Once the log on disk has grown by so much the host's database is saved there, and the log is cut.
     pub log_disk_bytes: u64,
+    /// The shortest replay that justifies a snapshot. 0 means that none does.
+    pub long_replay_ms: u64,
     /// What the host does with executed transactions when it steps down.
     pub on_step_down: OnStepDown,
     /// How long the host's pause callback may take.
@@ -263,6 +265,7 @@ impl Default for Settings {
             state_bytes_per_s: 0,
             link_bytes_per_s: 0,
             log_disk_bytes: 0,
+            long_replay_ms: 0,
             on_step_down: OnStepDown::Unknown,
             pause_timeout_ms: 0,
             check_interval_ms: 0,

@@ -50,6 +50,7 @@ fn the_defaults_are_those_of_the_contract() {
         state_bytes_per_s: 256 << 20,
         link_bytes_per_s: 1 << 40,
         log_disk_bytes: 4 << 30,
+        long_replay_ms: 10_000,
         on_step_down: OnStepDown::Unknown,
         pause_timeout_ms: 5_000,
         check_interval_ms: 0,
@@ -80,7 +81,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
                 election_codes: {first: null, gained: 0, lost: ~}\n  queue_bytes: 1MiB\n  log_memory_bytes: 2 GiB\n  \
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  link_bytes_per_s: 3 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
                 listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  status_text: false\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
-                on_step_down: reload\n  pause_timeout_ms: 70\n  check_interval_ms: 80\n  spill_dir: /scratch\n  state_dir: /state\n  spill_bytes: 0\n  \
+                long_replay_ms: 60\n  on_step_down: reload\n  pause_timeout_ms: 70\n  check_interval_ms: 80\n  spill_dir: /scratch\n  state_dir: /state\n  spill_bytes: 0\n  \
                 cluster: /cluster.yml\n  tls:\n    cluster_ca: /others\n    operators: [ops, backup]\n    ca: /ca\n    cert: /cert\n    key: /key\n    mode: optional\n    status: mutual\n    ca_overlap_ms: 90\n  \
                 moved_from: 0000000000000123\n  level_max: 0\n";
     for key in KEYS {
@@ -116,6 +117,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         state_bytes_per_s: 1 << 20,
         link_bytes_per_s: 3 << 20,
         log_disk_bytes: 2 << 30,
+        long_replay_ms: 60,
         on_step_down: OnStepDown::Reload,
         pause_timeout_ms: 70,
         check_interval_ms: 80,

@@ -73,6 +73,11 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
              started from an old copy or has lost synced writes. Back up both sides first, and \
              then choose a history; see docs/recovery.md"
         }
+        // Without a data directory, the next process does not know of the failure.
+        _ if policy.could_replay_instead(view) && !view.is_durable => {
+            "the host keeps rejecting the snapshots that it is given: fix the cause that its log \
+             gives, or restart this process with `raft.long_replay_ms: 0` to replay the log instead"
+        }
         _ if policy.could_replay_instead(view) => {
             "the host cannot load the stored snapshot, but the Raft log is complete: restart this \
              process, and it replays the log instead"

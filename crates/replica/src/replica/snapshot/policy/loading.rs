@@ -9,7 +9,7 @@ use crate::replica::snapshot::recovery;
 use crate::replica::snapshot::restart::Choice;
 use crate::replica::snapshot::sources::can_save;
 use crate::replica::snapshot::transfer::receiver::Wanted;
-use crate::types::snapshot::{Epoch, Need, SaveAbility, SnapshotId};
+use crate::types::snapshot::{Need, SaveAbility, SnapshotId};
 
 use super::{Policy, PERSISTENT_FAILURES};
 
@@ -115,10 +115,7 @@ impl Policy<'_> {
 
     /// The same, and the Raft log does not depend on a snapshot.
     pub fn could_replay_instead(&self, view: &View) -> bool {
-        self.is_load_rejected(view)
-            && view.is_durable
-            && view.entries_after == LogIndex(0)
-            && self.catalog.epoch() == Epoch::default()
+        self.is_load_rejected(view) && self.is_log_whole(view)
     }
 
     /// The host still has its database, and the peer with the entries after the snapshot has gone
