@@ -124,10 +124,11 @@ fn a_backup_does_not_wait_for_delivery(plan: Plan) {
 fn replicas_continue_after_their_spares_are_deleted(plan: Plan) {
     let mut shard = plan.start_compacted();
     for _ in 0..3 {
-        for file in shard.up().flat_map(|replica| replica.files("spare")) {
-            // The replica may have taken it meanwhile.
-            let _ = fs::remove_file(file);
-        }
+        shard.wait("a spare to delete", || {
+            // The replica may have taken one meanwhile.
+            let spares = shard.up().flat_map(|replica| replica.files("spare"));
+            spares.filter(|file| fs::remove_file(file).is_ok()).count() > 0
+        });
         shard.await_commits(2 * MIB);
     }
     shard.restart_all();
