@@ -12,6 +12,7 @@ long_rust_tests=(
   profiles::long_replays_
   long_replays::a_recovery_with_the_default_limits_
   long_replays::a_wiped_replica_loads_a_current_snapshot_instead_
+  long_replays::a_setting_turns_
   cluster::a_host_that_breaks_a_rule_
   takeover::seeds_pass_
   takeover::a_cluster_serves_with_any_one_link_

@@ -43,9 +43,21 @@ impl Host for Counter {
 
 #[test]
 fn a_wiped_replica_loads_a_current_snapshot_instead_of_replaying_slow_logs() {
+    rebuild(&[], LOGS, LOGS / 4);
+}
+
+#[test]
+fn a_setting_turns_that_off() {
+    // With the default, a replay of eight seconds is skipped.
+    assert_eq!(rebuild(&[("long_replay_ms", "0")], 400, u64::MAX), 402);
+}
+
+/// Returns how many logs the wiped replica has applied. There are two more than `logs`.
+fn rebuild(settings: &[(&str, &str)], logs: u64, replayed_max: u64) -> u64 {
     let layout = Layout::new();
     let start = |name: &str, apply_time| {
         let builder = layout.in_memory(name).data_dir(layout.path(name));
+        let builder = settings.iter().fold(builder, |it, (key, value)| it.set(key, value));
         Running::new(&builder, Counter { apply_time, ..Counter::default() })
     };
     let [a, b, c] = start_voters(|name| start(name, Duration::ZERO));
@@ -57,7 +69,7 @@ fn a_wiped_replica_loads_a_current_snapshot_instead_of_replaying_slow_logs() {
             receipt.wait_timeout(SOON).unwrap();
         }
     };
-    write(0, LOGS);
+    write(0, logs);
     write(1, 1);
     a.shard.snapshot(SOON).unwrap();
 
@@ -66,12 +78,13 @@ fn a_wiped_replica_loads_a_current_snapshot_instead_of_replaying_slow_logs() {
     let c = start("c", SLOW_APPLY);
     // A busy machine may spoil an attempt, so the limit is on the replayed logs and not on time.
     let progress = || c.host.counts[0].load(SeqCst);
-    while let before @ ..LOGS = progress() {
-        assert!(c.host.applied.load(SeqCst) < LOGS / 4, "it keeps replaying");
+    while let Some(before) = Some(progress()).filter(|&count| count < logs) {
+        assert!(c.host.applied.load(SeqCst) < replayed_max, "it keeps replaying");
         wait_for("progress", || progress() > before);
     }
     write(0, 1);
     c.catch_up();
-    assert_eq!(c.host.counts.each_ref().map(|it| it.load(SeqCst)), [LOGS + 1, 1]);
+    assert_eq!(c.host.counts.each_ref().map(|it| it.load(SeqCst)), [logs + 1, 1]);
     shut_down_all([&a, &b, &c]);
+    c.host.applied.load(SeqCst)
 }
