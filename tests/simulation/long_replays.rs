@@ -2,7 +2,7 @@
 
 use mako_raft::ids::Level;
 use mako_raft::replica::Limits;
-use mako_raft::types::snapshot::DatabaseState;
+use mako_raft::types::snapshot::{Activity, DatabaseState};
 
 use crate::script::{bank, process, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
@@ -287,17 +287,26 @@ fn an_upgraded_follower_gets_its_snapshots_from_replicas_of_the_previous_release
     Ok(())
 }
 
-#[test]
-fn a_due_snapshot_is_paced_to_half_the_interval_unless_a_follower_waits_for_it() -> Checked {
+fn paced_plan() -> Plan {
     let mut plan =
         Plan { part_bytes: 1_000_000, has_equal_parts: true, ..plan(&[Capture, Disks, Reload]) };
     (plan.limits.long_replay_ms, plan.limits.paced_bytes_per_s_min) =
         (Some(6_000), Some(256 << 10));
-    let mut world = after_seconds(plan, 15)?;
-    assert!(world.run_to(Count::Save, 15_000)?.is_some());
+    plan
+}
+
+/// The time from the next save until all replicas have stored its snapshot.
+fn next_distribution_ms(world: &mut World) -> Result<u64, Violation> {
+    assert!(world.run_to(Count::Save, 40_000)?.is_some());
     let stored = |world: &World, machine| status(world, machine).snapshot.stored.map(|it| it.index);
-    let old = stored(&world, 0);
-    let ms = step_until(&mut world, 50_000, |it| (0..3).all(|machine| stored(it, machine) > old));
+    let old = stored(world, 0);
+    Ok(step_until(world, 50_000, |it| (0..3).all(|machine| stored(it, machine) > old)))
+}
+
+#[test]
+fn a_due_snapshot_is_paced_to_a_third_of_the_interval_unless_a_follower_waits() -> Checked {
+    let mut world = after_seconds(paced_plan(), 15)?;
+    let ms = next_distribution_ms(&mut world)?;
     assert!((2_000..4_000).contains(&ms), "{ms} ms");
     replace(&mut world, 2);
     assert!(world.run_to(Count::Load, 2_000)?.is_some());
@@ -316,5 +325,33 @@ fn a_follower_in_memory_that_rejects_snapshots_is_told_how_to_replay() -> Checke
     replace(&mut world, 2);
     recovery_ms(&mut world);
     assert_eq!(status(&world, 2).snapshot.counters.failed_loads, 0);
+    Ok(())
+}
+
+#[test]
+fn a_host_that_replays_quickly_has_more_time_for_a_due_snapshot() -> Checked {
+    let mut world = serving(paced_plan())?;
+    for machine in &mut world.machines[1..] {
+        machine.defects.log_us = Some(LOG_US / 3);
+    }
+    world.run_ms(45_000)?;
+    let ms = next_distribution_ms(&mut world)?;
+    assert!((6_000..12_000).contains(&ms), "{ms} ms");
+    Ok(())
+}
+
+#[test]
+fn due_snapshots_occupy_a_slow_link_for_half_of_the_time_at_most() -> Checked {
+    let mut plan = paced_plan();
+    (plan.limits.long_replay_ms, plan.limits.state_bytes_per_s) = (Some(2_000), 200_000);
+    let mut world = after_seconds(plan, 0)?;
+    let mut fetching = 0;
+    for _ in 0..60 {
+        world.run_ms(1_000)?;
+        let progress = status(&world, 0).snapshot.progress;
+        fetching += progress.iter().filter(|it| it.activity == Activity::Fetching).count();
+    }
+    assert!((15..=33).contains(&fetching), "{fetching} s");
+    assert!(log_start(&world, 0) > 0);
     Ok(())
 }

@@ -91,6 +91,10 @@ impl Policy<'_> {
     /// because it loses its snapshot in a restart. It asks for one when it needs a shortcut.
     pub fn next_mark(&self, view: &View) -> Option<LogIndex> {
         self.long_replay_ms(view).filter(|_| view.compacts_by_snapshot)?;
+        // On a slow link, fetches would otherwise follow each other without a pause.
+        if self.mark.index() <= view.applied && !self.receiver.has_rested(view) {
+            return None;
+        }
         let is_due = self.mark.replay_ms() >= self.replay_limit_ms()
             && self.saver.is_idle()
             && self.sources.saves().next().is_none()
@@ -99,12 +103,15 @@ impl Policy<'_> {
         Some(if is_due { view.applied } else { self.highest_mark_of_peers(view) })
     }
 
-    /// The time that pacing may take for a due snapshot. A restart meanwhile replays that much more.
+    /// The time that pacing may take for a due snapshot: until the host, at its present load, has
+    /// worked off a third of the next interval. A restart meanwhile replays that much more.
     pub(super) fn replay_leeway_ms(&self, view: &View) -> Option<u64> {
-        let due_ms = self.mark.due_ms(view)?;
+        let (due_ms, busy_ms) = (self.mark.due_ms(view)?, self.mark.replay_ms());
         let limit_ms = self.replay_limit_ms();
-        // Work that is slightly late does not end in a burst.
-        Some((limit_ms / 2).saturating_sub(due_ms).max(limit_ms / 32))
+        // This steadies the first estimates, and keeps slightly late work from ending in a burst.
+        let grace_ms = limit_ms / 32 + 1;
+        let left_ms = (limit_ms / 3).saturating_sub(busy_ms);
+        Some((left_ms.saturating_mul(due_ms + grace_ms) / (busy_ms + grace_ms)).max(grace_ms))
     }
 
     /// The save that this replica should schedule, given the adverts of all replicas.
