@@ -56,6 +56,10 @@ fn log_start(world: &World, machine: MachineId) -> u64 {
     process(world, machine).replica.holdings().unwrap().entries_after.0
 }
 
+fn stored(world: &World, machine: MachineId) -> Option<u64> {
+    status(world, machine).snapshot.stored.map(|it| it.index.0)
+}
+
 fn replayed_logs(world: &World, machine: MachineId) -> u64 {
     process(world, machine).account().totals.foreign
 }
@@ -298,7 +302,6 @@ fn paced_plan() -> Plan {
 /// The time from the next save until all replicas have stored its snapshot.
 fn next_distribution_ms(world: &mut World) -> Result<u64, Violation> {
     assert!(world.run_to(Count::Save, 40_000)?.is_some());
-    let stored = |world: &World, machine| status(world, machine).snapshot.stored.map(|it| it.index);
     let old = stored(world, 0);
     Ok(step_until(world, 50_000, |it| (0..3).all(|machine| stored(it, machine) > old)))
 }
@@ -353,5 +356,39 @@ fn due_snapshots_occupy_a_slow_link_for_half_of_the_time_at_most() -> Checked {
     }
     assert!((15..=33).contains(&fetching), "{fetching} s");
     assert!(log_start(&world, 0) > 0);
+    Ok(())
+}
+
+#[test]
+fn a_save_that_outlasts_the_interval_is_still_fetched() -> Checked {
+    let mut world = after_seconds(plan(&[Reload, Disks, Capture]), 0)?;
+    // A quick save of the other follower keeps the interval short.
+    for machine in [1, 2] {
+        world.machines[3 - machine].defects.saves_fail = true;
+        step_until(&mut world, 50_000, |it| status(it, machine).snapshot.counters.saves > 0);
+        world.machines[3 - machine].defects.saves_fail = false;
+    }
+    world.run_ms(5_000)?;
+    let saver = world.run_to(Count::Save, 10_000)?.unwrap();
+    world.machines[saver].defects.saves_hang = true;
+    world.run_ms(5_000)?;
+    let (saves, old) = (world.count(Count::Save), stored(&world, saver));
+    world.machines[saver].defects.saves_hang = false;
+    step_until(&mut world, 10_000, |it| (0..3).all(|machine| stored(it, machine) > old));
+    assert_eq!(world.count(Count::Save), saves);
+    Ok(())
+}
+
+#[test]
+fn a_leader_that_measures_no_replay_also_fetches_within_a_third_of_the_interval() -> Checked {
+    let mut plan = paced_plan();
+    plan.limits.paced_bytes_per_s_min = Some(32 << 10);
+    let mut world = after_seconds(plan, 0)?;
+    world.kill(2, "the script");
+    step_until(&mut world, 100_000, |it| stored(it, 0).is_some());
+    assert!(world.run_to(Count::Save, 15_000)?.is_some());
+    let old = stored(&world, 0);
+    let ms = step_until(&mut world, 50_000, |it| stored(it, 0) > old);
+    assert!((2_000..4_500).contains(&ms), "{ms} ms");
     Ok(())
 }

@@ -21,6 +21,9 @@ impl Snapshots {
 
     pub(super) fn poll_replay_mark(&mut self, host: &Host, view: &View) {
         self.mark.set_stored(self.catalog.index().unwrap_or_default());
+        if let Some(ms) = self.policy(host).replay_rest_ms(view) {
+            self.mark.rest(ms, view);
+        }
         if let Some(index) = self.policy(host).next_mark(view) {
             self.mark.raise(index, view);
         }

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use crate::ids::{LogIndex, ProcessId};
 use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::context::View;
+use crate::replica::snapshot::scheduler::answer_ms;
 use crate::replica::snapshot::sources::can_save_reliably;
 use crate::replica::snapshot::transfer::receiver::Wanted;
 use crate::types::snapshot::{Advert, DatabaseState, Need, OnStepDown, ReplayAdvert, SnapshotId};
@@ -91,23 +92,35 @@ impl Policy<'_> {
     /// because it loses its snapshot in a restart. It asks for one when it needs a shortcut.
     pub fn next_mark(&self, view: &View) -> Option<LogIndex> {
         self.long_replay_ms(view).filter(|_| view.compacts_by_snapshot)?;
-        // On a slow link, fetches would otherwise follow each other without a pause.
-        if self.mark.index() <= view.applied && !self.receiver.has_rested(view) {
-            return None;
-        }
         let is_due = self.mark.replay_ms() >= self.replay_limit_ms()
-            && self.saver.is_idle()
-            && self.sources.saves().next().is_none()
+            && !self.is_anyone_saving()
             && (self.has_peer_that_saves_unnoticed(view)
                 || self.saves_unnoticed(view.me, &self.advert(view), view));
         Some(if is_due { view.applied } else { self.highest_mark_of_peers(view) })
     }
 
+    fn is_anyone_saving(&self) -> bool {
+        !self.saver.is_idle() || self.sources.saves().next().is_some()
+    }
+
+    /// While a due snapshot is saved or fetched: how long the mark must stay if that ends now. A
+    /// slow save would otherwise be outdated before it is fetched, and a slow link never be free.
+    pub fn replay_rest_ms(&self, view: &View) -> Option<u64> {
+        let (due_ms, limit_ms) = (self.mark.due_ms(view)?, self.replay_limit_ms());
+        let is_late = self.mark.busy_ms(limit_ms, view) > limit_ms / 5 * 2;
+        let rest_ms = if self.receiver.is_active() {
+            self.receiver.progress(view).filter(|_| is_late).map_or(0, |fetch| fetch.elapsed_ms)
+        } else {
+            self.is_anyone_saving().then_some(due_ms.min(limit_ms))?
+        };
+        Some(rest_ms + answer_ms(view))
+    }
+
     /// The time that pacing may take for a due snapshot: until the host, at its present load, has
     /// worked off a third of the next interval. A restart meanwhile replays that much more.
     pub(super) fn replay_leeway_ms(&self, view: &View) -> Option<u64> {
-        let (due_ms, busy_ms) = (self.mark.due_ms(view)?, self.mark.replay_ms());
-        let limit_ms = self.replay_limit_ms();
+        let (due_ms, limit_ms) = (self.mark.due_ms(view)?, self.replay_limit_ms());
+        let busy_ms = self.mark.busy_ms(limit_ms, view);
         // This steadies the first estimates, and keeps slightly late work from ending in a burst.
         let grace_ms = limit_ms / 32 + 1;
         let left_ms = (limit_ms / 3).saturating_sub(busy_ms);

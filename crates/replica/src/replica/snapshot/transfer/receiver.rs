@@ -128,12 +128,6 @@ impl Receiver {
         !self.is_active() && self.backoff.is_ready(view.now)
     }
 
-    /// It has been idle for as long as its last fetch took.
-    pub fn has_rested(&self, view: &View) -> bool {
-        !self.is_active()
-            && self.written_at.is_none_or(|at| view.ms_since(at) >= self.last_duration_ms)
-    }
-
     pub fn attempts(&self) -> u32 {
         self.attempts
     }
