@@ -204,8 +204,11 @@ impl BulkConnections {
         now: Time,
         counters: &mut TransportCounters,
     ) -> Result<(Progress, usize), String> {
-        let is_overloaded = self.is_overloaded(round_trip_ms, now);
-        let fill = if is_overloaded { Fill::Overloaded } else { Fill::Window };
+        let fill = match self.is_overloaded(round_trip_ms, now) {
+            true if self.outbound.iter().all(|(_, it)| it.is_cold()) => Fill::Starting,
+            true => Fill::Overloaded,
+            false => Fill::Window,
+        };
         let (mut budget, mut total) = (BYTES_PER_TURN.min(allowance), 0);
         for (index, (_, connection)) in self.outbound.iter_mut().enumerate() {
             let share = if index < self.growth.target() { budget } else { 0 };

@@ -37,6 +37,13 @@ pub enum Fill {
     Window,
     /// An eighth more, so that TCP has something to send between two turns of the event loop.
     Overloaded,
+    /// The same while all connections are cold. There is no quicker one to hold up, and windows
+    /// that are kept full grow much sooner.
+    Starting,
+}
+
+fn is_cold(window: usize, is_in_slow_start: bool) -> bool {
+    is_in_slow_start && window < COLD_WINDOW_BYTES
 }
 
 impl Fill {
@@ -45,9 +52,9 @@ impl Fill {
     fn limit(self, window: usize, is_in_slow_start: bool) -> usize {
         let margin = (window / 8).min(SPACE_BYTES_MIN + window / 64);
         match self {
-            _ if is_in_slow_start && window < COLD_WINDOW_BYTES => window - margin,
+            Self::Window | Self::Overloaded if is_cold(window, is_in_slow_start) => window - margin,
             Self::Window => window,
-            Self::Overloaded => window + window / 8,
+            Self::Overloaded | Self::Starting => window + window / 8,
         }
     }
 }
@@ -228,6 +235,11 @@ impl Outbound {
         }
     }
 
+    /// It is in slow start, and its window is still small.
+    pub fn is_cold(&self) -> bool {
+        is_cold(self.window, self.is_in_slow_start)
+    }
+
     /// The socket has taken everything that was cut.
     pub fn is_flushed(&self) -> bool {
         self.unwritten.is_empty() && self.pending_bytes() == 0
@@ -271,5 +283,6 @@ mod tests {
             assert!(fill.limit(10 * PACKET, false) >= 10 * PACKET);
             assert!(fill.limit(4 << 20, true) >= 4 << 20);
         }
+        assert!(Fill::Starting.limit(10 * PACKET, true) > 10 * PACKET);
     }
 }
