@@ -72,6 +72,7 @@ impl ReplayMark {
         if self.index <= self.stored && self.stored < index {
             self.interval_ms = view.ms_since(self.since);
         }
+        // Adopting a mark whose snapshot is already stored must not postpone the next one.
         if !rises || self.stored < index {
             (self.since, self.replay_us) = (view.now, 0);
         }

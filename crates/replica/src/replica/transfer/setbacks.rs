@@ -43,9 +43,13 @@ impl Setbacks {
     /// A candidate says that it was handed leadership. The voters do not see why, and a leader that is
     /// on trial may be giving way because it fails.
     pub fn transfer_seen(&mut self, now: Time) {
-        if self.trial_began_at.is_none_or(|at| now.millis_since(at) >= TRIAL_MS) {
+        if !self.has_running_trial(now) {
             self.move_seen(now);
         }
+    }
+
+    fn has_running_trial(&self, now: Time) -> bool {
+        self.trial_began_at.is_some_and(|at| now.millis_since(at) < TRIAL_MS)
     }
 
     /// The last leader, while the end of its leadership would be a failure.
@@ -71,11 +75,12 @@ impl Setbacks {
         if former == Some(leader) {
             return None;
         }
-        let is_within = |at: Option<Time>, ms| at.is_some_and(|at| now.millis_since(at) < ms);
-        let was_announced = is_within(self.move_seen_at.take(), MOVE_MS);
+        let was_announced =
+            self.move_seen_at.take().is_some_and(|at| now.millis_since(at) < MOVE_MS);
         let is_voluntary = (was_announced || is_preferred) && former.is_some();
-        let trial = std::mem::replace(&mut self.trial_began_at, is_voluntary.then_some(now));
-        let failed = former.filter(|_| !is_voluntary && is_within(trial, TRIAL_MS))?;
+        let has_failed = !is_voluntary && self.has_running_trial(now);
+        self.trial_began_at = is_voluntary.then_some(now);
+        let failed = former.filter(|_| has_failed)?;
         let record = self.records.entry(failed).or_default();
         let forgotten = now.millis_since(record.avoided_until) / DECAY_MS;
         record.failures = (record.failures.saturating_sub(forgotten) + 1).min(FAILURES_MAX);
