@@ -10,7 +10,8 @@ use crate::shard::{Plan, Storage};
 /// The followers are about 60 % busy.
 const LOGS_PER_S: u64 = 6;
 const APPLY_MS: u64 = 100;
-const HISTORIES: [u64; 2] = [100, 1_000];
+/// A snapshot is due after about 100 logs, and these fall at different points of that interval.
+const HISTORIES: [u64; 8] = [45, 95, 185, 260, 2_000, 2_045, 2_120, 2_210];
 /// Status 0 allows a backlog of three seconds.
 const BACKLOG: u64 = 3_000 / APPLY_MS;
 const GOAL: Duration = Duration::from_secs(15);
