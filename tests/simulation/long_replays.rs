@@ -392,3 +392,21 @@ fn a_leader_that_measures_no_replay_also_fetches_within_a_third_of_the_interval(
     assert!((2_000..4_500).contains(&ms), "{ms} ms");
     Ok(())
 }
+
+#[test]
+fn the_status_is_not_0_between_a_load_and_a_long_replay() -> Checked {
+    let mut plan = Plan { table_us: 200_000, ..plan(&[SavesAsLeader, Disks]) };
+    (plan.limits.long_replay_ms, plan.limits.restart_savings_bytes) = (None, Some(0));
+    (plan.part_bytes, plan.has_equal_parts) = (100, true);
+    let mut world = after_seconds(plan, 5)?;
+    operator::request_snapshot(&mut world, 2)?;
+    world.run_ms(12_000)?;
+    world.cx.has_load = false;
+    world.kill(2, "the script");
+    world.start(2);
+    assert!(world.run_to(Count::Load, 2_000)?.is_some());
+    recovery_ms(&mut world);
+    let backlog_us = process(&world, 2).applier.longest_queue() as u64 * LOG_US;
+    assert!(backlog_us <= 3_000_000, "{backlog_us} µs");
+    Ok(())
+}

@@ -365,6 +365,7 @@ impl Replica {
                 return;
             }
             windows::credit_granted(node, peer, &report, holder, bounds, now);
+            peer.progress.observe_report(report.delivered, report.is_witness);
         }
         peer.report = Some(report);
         if self.leader_process() == Some(from) {

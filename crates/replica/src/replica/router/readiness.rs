@@ -44,7 +44,14 @@ impl Replica {
         let matched = if term == node.term() { own_last } else { own_commit };
         let (delivered, applied) =
             (self.dispatcher.processed_index(), self.dispatcher.delivered_index());
-        Some(Position { last, commit, matched, delivered, applied })
+        Some(Position {
+            last,
+            commit,
+            matched,
+            delivered,
+            applied,
+            is_witness: !self.has_database(),
+        })
     }
 
     /// What this follower tells its leader about why it could not take over.

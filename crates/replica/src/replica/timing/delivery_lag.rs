@@ -98,6 +98,11 @@ impl DeliveryLag {
         }
     }
 
+    /// It lags until it has shown otherwise again.
+    pub fn forget_rate(&mut self) {
+        (self.older, self.newer, self.rate, self.is_prompt) = (None, None, None, false);
+    }
+
     /// The entries that the host has delivered since it fell behind, and in how many milliseconds. It
     /// has been busy since then, so this is all that it can do.
     fn measure(&self, now: Time) -> Option<(u64, u64)> {

@@ -34,6 +34,8 @@ pub struct FollowerProgress {
     /// The commit index at the first observation.
     replay_target: Option<LogIndex>,
     has_replayed: bool,
+    /// What it last reported as delivered, if it had no database then.
+    skipped: Option<LogIndex>,
     log_start: LogIndex,
     delivery: DeliveryLag,
 }
@@ -52,6 +54,15 @@ impl FollowerProgress {
         }
         let target = *self.replay_target.get_or_insert(seen.commit);
         self.has_replayed |= seen.delivered >= Some(target);
+    }
+
+    /// A witness skips its logs, and so seems to keep up. Its load then sets it back to the snapshot.
+    pub fn observe_report(&mut self, delivered: LogIndex, is_witness: bool) {
+        let skipped = std::mem::replace(&mut self.skipped, is_witness.then_some(delivered));
+        if let Some(index) = skipped.filter(|&index| index > delivered) {
+            self.expect_replay(index.max(self.replay_target.unwrap_or_default()));
+            self.delivery.forget_rate();
+        }
     }
 
     /// It wants no entries now, because its host is behind.

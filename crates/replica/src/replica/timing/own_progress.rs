@@ -19,6 +19,7 @@ pub struct Position {
     /// Logs that wait for the watermark count as delivered, but not as applied.
     pub delivered: LogIndex,
     pub applied: LogIndex,
+    pub is_witness: bool,
 }
 
 /// Lasts across changes of leader, so that a follower stays ready after a failover.
@@ -31,7 +32,8 @@ pub struct OwnProgress {
 impl OwnProgress {
     /// `moment_ms` is how far a follower that keeps up may trail.
     pub fn observe(&mut self, seen: Position, advert: Option<&Advert>, moment_ms: u64, now: Time) {
-        let Position { last, commit, matched, delivered, applied } = seen;
+        let Position { last, commit, matched, delivered, applied, is_witness } = seen;
+        self.progress.observe_report(delivered, is_witness);
         self.marks.note(now, moment_ms, last, commit);
         if delivered >= commit {
             // An earlier leader may have reported entries that were never committed.
