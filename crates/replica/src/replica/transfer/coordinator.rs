@@ -136,7 +136,8 @@ impl Transfer {
             Step::Transfer(member) => vec![Action::Transfer(member)],
             Step::GiveUp(to) => vec![timed_out(to, "")],
             // This leader accepts no more logs, so a late campaign by the target can lose none.
-            Step::TakeBack(to) if view.is_shutting_down => {
+            // An unannounced host would be started next, which needs a new term.
+            Step::TakeBack(to) if view.is_shutting_down && view.is_announced => {
                 self.stages.end(None, view.now);
                 vec![Action::Abort, timed_out(to, "")]
             }

@@ -162,6 +162,16 @@ fn after_an_unanswered_call_a_leader_needs_a_new_term_unless_it_is_shutting_down
 }
 
 #[test]
+fn an_unannounced_leader_needs_that_term_even_if_it_is_shutting_down() {
+    let mut transfer = draining();
+    transfer.advance(&view());
+    let now = Time(0).plus_millis(600);
+    let late = View { now, is_shutting_down: true, is_announced: false, ..view() };
+    assert_eq!(transfer.advance(&late)[0], Action::Reelect);
+    assert!(transfer.is_active());
+}
+
+#[test]
 fn a_target_that_was_called_in_vain_is_remembered_until_it_leads_or_for_30_seconds() {
     let (mut transfer, member) = (draining(), target(2).member);
     transfer.advance(&view());
