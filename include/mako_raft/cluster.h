@@ -4,6 +4,7 @@
 #define MAKO_RAFT_CLUSTER_H
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <stdexcept>
 #include <string>
@@ -20,6 +21,19 @@ struct ShardLeader {
   // The port on which it replicates.
   uint16_t port;
 };
+
+namespace detail {
+
+// Frees the list, and returns its texts by the names of their members.
+inline std::map<std::string, std::string> take_published(mako_raft_published* list) {
+  const std::unique_ptr<mako_raft_published, void (*)(mako_raft_published*)> owner(
+      list, &mako_raft_published_free);
+  std::map<std::string, std::string> texts;
+  for (size_t i = 0; owner && i < owner->count; ++i) texts[owner->members[i]] = owner->texts[i];
+  return texts;
+}
+
+}  // namespace detail
 
 // Any thread may use it, also after the shutdown. Only opening and accepting a channel wait.
 class Cluster {
@@ -46,6 +60,11 @@ class Cluster {
       throw std::out_of_range("shard " + std::to_string(shard) + " has no leader in this epoch");
     }
     return ShardLeader{found.name, found.host, found.port};
+  }
+
+  // What the connected voters of another shard have published, by name. It is empty on a learner.
+  std::map<std::string, std::string> published(uint32_t shard) const {
+    return detail::take_published(mako_raft_cluster_get_published(handle_.get(), shard));
   }
 
   // Whether transactions of `epoch` can still be completed. Once it is false, stop_executing must

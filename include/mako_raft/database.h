@@ -23,11 +23,13 @@
 #include <vector>
 
 #include "cluster.h"
+#include "database/addresses.h"
 #include "database/deadline.h"
 #include "database/edits.h"
 #include "database/executor.h"
 #include "database/host.h"
 #include "database/local_table.h"
+#include "database/notifier.h"
 #include "database/outcomes.h"
 #include "database/process.h"
 #include "database/schema.h"
@@ -63,7 +65,15 @@ struct DatabaseOptions {
 // execute, and commit_txn aborts after the shutdown.
 class Database : public mbta_wrapper, public std::enable_shared_from_this<Database> {
  public:
-  // Fill in Mako's BenchmarkConfig first.
+  // Opens the replica `process` of the shard that the files describe. They also give the number of
+  // workers and, with raft.cluster, of shards.
+  static std::shared_ptr<Database> open(const std::string& process,
+                                        const std::vector<std::string>& files,
+                                        const DatabaseOptions& options = {}) {
+    return std::shared_ptr<Database>(
+        new Database(options, /*needs_new_edits=*/true, detail::ReplicaFiles{process, files}));
+  }
+  // The same for an application that has filled in Mako's BenchmarkConfig.
   static std::shared_ptr<Database> open(const DatabaseOptions& options = {}) {
     return std::shared_ptr<Database>(new Database(options, /*needs_new_edits=*/true));
   }
@@ -102,6 +112,11 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     for (uint32_t id = 0; id < workers(); ++id) {
       timers_.emplace_back([host = host_.get(), id] { host->run_timer(id); });
     }
+    host_->notifier().start([this] {
+      DatabaseState current = state();
+      addresses_.set_epoch(current.is_leader ? host_->epoch().number() : 0);
+      return current;
+    });
   }
 
   // The number of worker threads that it can have, which is that of the shard's partitions.
@@ -124,6 +139,33 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     return ShardLeader{found.name, found.host, found.port};
   }
 
+  // Tells the replicas of all shards where clients reach this one, in at most 400 bytes without
+  // spaces. It can be called before the start. The empty address withdraws it.
+  void publish_address(const std::string& address) { addresses_.set_own(address); }
+  // The address that a result of leader() has published, if it is connected to this replica.
+  std::optional<std::string> address_of(const ShardLeader& process) const {
+    return addresses_.of_own_shard(process.name).leader;
+  }
+
+  // It does not wait, and any thread may call it.
+  DatabaseState state() const {
+    DatabaseState current;
+    current.has_shut_down = has_shut_down();
+    current.is_executing = is_executing();
+    if (const std::optional<ShardLeader> found = leader()) current.leader = found->name;
+    current.is_leader = current.leader == addresses_.process();
+    current.addresses = addresses_.of_all_shards(current.leader);
+    current.failure = host().failure();
+    return current;
+  }
+
+  // Calls `callback` with the state, and again after it has changed, until has_shut_down is set.
+  // A state that lasts only a moment may be skipped. The rules of on_outcome apply.
+  void watch_state(const StateCallback& callback) const {
+    check_callback(static_cast<bool>(callback));
+    if (!host().notifier().watch(callback)) callback(state());
+  }
+
   // For the last transaction that this thread has committed.
   static Receipt last_receipt() { return this_worker().receipt; }
   // It does not wait, and any thread may call it.
@@ -134,6 +176,16 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     return host().outcomes().wait_for(receipt, deadline);
   }
 
+  // Calls `callback` once with the final outcome, at the latest during shut_down. Any thread may
+  // call it, but not inside a transaction.
+  //
+  // Callbacks run one at a time on a thread of the database, with no lock held. They must not throw
+  // or call shut_down. Once that thread is ending, a new callback runs at once on the caller's.
+  void on_outcome(Receipt receipt, OutcomeCallback callback) const {
+    check_callback(static_cast<bool>(callback));
+    host().notifier().add(receipt, std::move(callback));
+  }
+
   // Returns after request_exit, a signal, or a failure of this replica. Call shut_down next.
   static void wait_for_exit() { detail::ExitRequest::wait(); }
   static void request_exit() { detail::ExitRequest::post(); }
@@ -141,13 +193,18 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   // A leader commits everything that it has executed, and another replica continues. Call it while
   // the workers still run, and join them afterwards. Returns why the replica has failed, if it has.
   [[nodiscard]] std::optional<std::string> shut_down() {
+    if (detail::Notifier::is_this_thread()) {
+      throw std::runtime_error("a callback cannot call shut_down; use request_exit");
+    }
     ::pre_shutdown_step();
+    if (host_) host_->outcomes().note_durable(watermark());
     const bool is_clean = ::shutdown_paxos() == 0;
     BenchmarkConfig::getInstance().setRunning(false);
     host().outcomes().end_leadership(0, Outcome::kUnknown);
     host().gate().end();
     host().stop_serving_shards();
     for (std::thread& timer : std::exchange(timers_, {})) timer.join();
+    host().notifier().stop();
     if (std::optional<std::string> failure = host().failure()) return failure;
     if (!is_clean) return detail::kReplicaFailed;
     return std::nullopt;
@@ -232,8 +289,11 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
 
  protected:
   // Without `needs_new_edits`, Mako may have only those of version 0.3.0.
-  Database(const DatabaseOptions& options, bool needs_new_edits)
-      : options_(checked(options)), schema_(set_up_process(options)) {
+  Database(const DatabaseOptions& options, bool needs_new_edits,
+           const std::optional<detail::ReplicaFiles>& replica = std::nullopt)
+      : options_(checked(options)),
+        schema_(set_up_process(options, replica)),
+        addresses_(replica ? replica->process : BenchmarkConfig::getInstance().getPaxosProcName()) {
     for (uint32_t id = 0; id <= shards() * detail::kLastTable; ++id) {
       // Mako does not use the id 0.
       if (id == 0 || (id - 1) / detail::kLastTable == shard()) {
@@ -310,11 +370,22 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     return options;
   }
 
+  static void check_callback(bool is_set) {
+    if (!is_set) throw std::runtime_error("the callback is empty");
+    // Each attempt would add it again.
+    if (this_worker().is_inside) throw std::runtime_error("a transaction cannot add a callback");
+  }
+
   // Returns the number of this shard.
-  static uint32_t set_up_process(const DatabaseOptions& options) {
+  static uint32_t set_up_process(const DatabaseOptions& options,
+                                 const std::optional<detail::ReplicaFiles>& replica) {
     detail::ExitRequest::listen(options.handles_signals);
     BenchmarkConfig::getInstance().setIsReplicated(1);
-    detail::set_up_library(BenchmarkConfig::getInstance());
+    if (replica) {
+      detail::set_up_library(BenchmarkConfig::getInstance(), *replica);
+    } else {
+      detail::set_up_library(BenchmarkConfig::getInstance());
+    }
     detail::set_up_mako(BenchmarkConfig::getInstance());
     return shard();
   }
@@ -361,6 +432,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
 
   const DatabaseOptions options_;
   detail::Schema schema_;
+  detail::Addresses addresses_;
   detail::Edits edits_;
   std::vector<std::unique_ptr<mbta_ordered_index>> tables_;
   std::unique_ptr<detail::Host> host_;

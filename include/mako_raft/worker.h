@@ -4,6 +4,8 @@
 
 #include <exception>
 #include <optional>
+#include <stdexcept>
+#include <string>
 
 #include "database.h"
 #include "database/backoff.h"
@@ -21,7 +23,7 @@ class Worker {
   ~Worker() { database_.thread_end(); }
 
   // Calls function(Txn&) and commits, and retries both after a conflict, with growing pauses. The
-  // transaction is not durable yet; see Database::wait_for_outcome. Returns no receipt if this
+  // transaction is not durable yet; see Database::on_outcome. Returns no receipt if this
   // replica is not executing transactions.
   //
   // Throws DeadlineExceeded if conflicts or DatabaseOptions::max_pending_bytes hold it up until
@@ -32,8 +34,20 @@ class Worker {
   // transaction of any worker becomes durable meanwhile.
   template <class Function>
   std::optional<Receipt> execute(const Function& function, Deadline deadline = kNoDeadline) {
+    return execute_after(std::nullopt, function, deadline);
+  }
+
+  // The same for a pipeline, whose transaction must not survive without the `previous` one. It also
+  // returns no receipt, and does not call the function, if the leadership of that one has ended.
+  template <class Function>
+  std::optional<Receipt> execute_after(std::optional<Receipt> previous, const Function& function,
+                                       Deadline deadline = kNoDeadline) {
     receipt_.reset();
     for (detail::Backoff backoff; database_.try_enter(deadline); backoff.pause(deadline)) {
+      if (previous && previous->leadership != database_.host().outcomes().leadership()) {
+        Database::leave();
+        break;
+      }
       arena_.reset();
       Txn txn(database_.new_txn(0, arena_, nullptr));
       std::exception_ptr error;
@@ -58,6 +72,32 @@ class Worker {
   // That of the last `execute`, also if its function has thrown. An error such as "insufficient
   // funds" rests on reads, so keep it from the client until this receipt is durable.
   std::optional<Receipt> receipt() const { return receipt_; }
+
+  // Calls visit(key, value), with two std::string_view, for the rows of a table of this shard from
+  // the key `from` on, until it returns false. Returns false if this replica is not executing.
+  //
+  // It never conflicts, so it suits background work that looks for rows and then checks each in a
+  // transaction. It skips locked rows, and what it sees need not be consistent or become durable.
+  // `visit` must not block or use this worker. The deadline applies as in `execute`.
+  template <class Visit>
+  bool peek(Table& table, const std::string& from, const Visit& visit,
+            Deadline deadline = kNoDeadline) {
+    auto* const local = dynamic_cast<detail::LocalTable*>(&table);
+    if (local == nullptr) throw std::invalid_argument("peek needs a table of this shard");
+    if (from.size() > Txn::kMaxKeyBytes + 1) {
+      throw std::invalid_argument("a bound of a scan can have at most 1,001 bytes");
+    }
+    if (!database_.try_enter(deadline)) return false;
+    void* const transaction = database_.new_txn(0, arena_, nullptr);
+    try {
+      local->peek(from, visit);
+    } catch (...) {
+      database_.abort_txn(transaction);
+      throw;
+    }
+    database_.abort_txn(transaction);
+    return true;
+  }
 
  private:
   // A conflict is rethrown. Any other exception is returned.

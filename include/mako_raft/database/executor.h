@@ -47,7 +47,9 @@ class Executor {
     TThread::set_is_micro(settings.getIsMicro());
     TThread::set_shard_index(static_cast<int>(settings.getShardIndex()));
     TThread::set_nshards(static_cast<int>(settings.getNshards()));
-    TThread::set_warehouses(settings.getConfig()->warehouses);
+    TThread::set_warehouses(settings.getConfig() != nullptr
+                                ? settings.getConfig()->warehouses
+                                : static_cast<int>(settings.getNthreads()));
     TThread::isHomeWarehouse = true;
     TThread::enable_multiverison();
     exchange_with_thread();

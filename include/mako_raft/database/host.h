@@ -22,6 +22,7 @@
 #include "gate.h"
 #include "load.h"
 #include "node_pool.h"
+#include "notifier.h"
 #include "outcomes.h"
 #include "partition.h"
 #include "process.h"
@@ -79,6 +80,7 @@ class Host : public FailoverHost {
   Gate& gate() { return gate_; }
   Epoch& epoch() { return epoch_; }
   Outcomes& outcomes() { return outcomes_; }
+  Notifier& notifier() { return notifier_; }
   std::deque<Partition>& partitions() { return partitions_; }
 
   // Call it after the library's shutdown.
@@ -95,6 +97,7 @@ class Host : public FailoverHost {
   void fail(const char* reason) {
     const std::lock_guard<std::mutex> guard(failure_mutex_);
     if (!failure_) failure_ = reason;
+    notifier_.note_state();
     ExitRequest::post();
   }
 
@@ -156,10 +159,12 @@ class Host : public FailoverHost {
       keep_rows_so_far();
     }
     start_workers();
+    notifier_.note_state();
   }
 
   void stop_executing() override {
     gate_.set_open(false);
+    notifier_.note_state();
     if (server_) server_->wait_until_idle();
     for (Partition& partition : partitions_) {
       const std::lock_guard<std::mutex> guard(partition);
@@ -186,8 +191,11 @@ class Host : public FailoverHost {
     outcomes_.end_leadership(cut, Outcome::kDropped);
   }
 
-  // The library has logged the reason.
-  void replica_failed(const char*) override { fail(kReplicaFailed); }
+  // The library has logged the reason. No undo follows.
+  void replica_failed(const char*) override {
+    outcomes_.end_leadership(0, Outcome::kUnknown);
+    fail(kReplicaFailed);
+  }
 
   // A live scan is safe because replay keeps the newest write, and no row that is deleted meanwhile
   // is purged.
@@ -325,6 +333,7 @@ class Host : public FailoverHost {
   void note_watermark(const CommittedLog& own) {
     if (own.cut == MAKO_RAFT_NO_CUT) outcomes_.note_durable(own.timestamp);
     outcomes_.wake_waiters();
+    notifier_.note_outcomes();
     // With only the edits of version 0.3.0, Mako frees the row versions below this.
     sync_util::sync_logger::setSingleWatermark(static_cast<uint32_t>(watermark()));
   }
@@ -377,6 +386,7 @@ class Host : public FailoverHost {
   std::mutex failure_mutex_;
   std::optional<std::string> failure_;
   std::optional<Server> server_;
+  Notifier notifier_{outcomes_};
 };
 
 }  // namespace mako_raft::detail

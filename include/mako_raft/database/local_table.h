@@ -92,6 +92,15 @@ class LocalTable : public mbta_ordered_index {
     scan(nullptr, from, &before, first, nullptr);
   }
 
+  // See Worker::peek. It needs a transaction, but adds nothing to its reads.
+  template <class Visit>
+  void peek(const std::string& from, const Visit& visit) {
+    tree_.scan(from, Direction::kAscending, [&](std::string_view key, StoredRow* row) {
+      const Observation seen = Observation::of(*row);
+      return !seen.is_live() || visit(key, seen.newest.value());
+    });
+  }
+
  private:
   [[noreturn]] static void conflict() {
     Sto::silent_abort();

@@ -67,6 +67,40 @@ inline void take_place_in_cluster(BenchmarkConfig& settings) {
   settings.setShardIndex(cluster.shard());
 }
 
+struct ReplicaFiles {
+  std::string process;
+  std::vector<std::string> files;
+};
+
+inline void read_shard_files(const ReplicaFiles& replica) {
+  std::vector<std::string> words = {"mako", "-b", "-P", replica.process};
+  for (const std::string& file : replica.files) words.insert(words.end(), {"-f", file});
+  std::vector<char*> arguments;
+  arguments.reserve(words.size());
+  for (std::string& word : words) arguments.push_back(word.data());
+  if (::setup(static_cast<int>(arguments.size()), arguments.data()).empty()) {
+    throw std::runtime_error("the replication settings were refused; see the message above");
+  }
+  // Mako writes a timestamp for each worker into an array of this size, without a check.
+  constexpr uint32_t kMaxWorkers = 80;
+  if (mako_raft_partitions() > kMaxWorkers) {
+    throw std::runtime_error("site.server has " + std::to_string(mako_raft_partitions()) +
+                             " partitions, but Mako supports at most " +
+                             std::to_string(kMaxWorkers));
+  }
+}
+
+// Fills in Mako's settings from the shard's files. Mako needs its own file and the name of the
+// process only for TPC-C and its RPCs, and aborts on all but four names, so it gets neither.
+inline void set_up_library(BenchmarkConfig& settings, const ReplicaFiles& replica) {
+  read_shard_files(replica);
+  const Cluster cluster;
+  settings.setNthreads(mako_raft_partitions());
+  settings.setNshards(cluster ? cluster.shards() : 1);
+  take_place_in_cluster(settings);
+}
+
+// For an application that has filled in Mako's settings.
 inline void set_up_library(BenchmarkConfig& settings) {
   if (settings.getConfig() == nullptr) throw std::runtime_error("--shard-config is missing");
   if (settings.getConfig()->multi_shard_mode) {
@@ -75,16 +109,7 @@ inline void set_up_library(BenchmarkConfig& settings) {
         "start a process for each");
   }
 
-  std::vector<std::string> words = {"mako", "-b", "-P", settings.getPaxosProcName()};
-  for (const std::string& file : settings.getPaxosConfigFile()) {
-    words.insert(words.end(), {"-f", file});
-  }
-  std::vector<char*> arguments;
-  arguments.reserve(words.size());
-  for (std::string& word : words) arguments.push_back(word.data());
-  if (::setup(static_cast<int>(arguments.size()), arguments.data()).empty()) {
-    throw std::runtime_error("the replication settings were refused; see the message above");
-  }
+  read_shard_files({settings.getPaxosProcName(), settings.getPaxosConfigFile()});
 
   // Mako gives each worker the partition with its number.
   if (mako_raft_partitions() != settings.getNthreads()) {

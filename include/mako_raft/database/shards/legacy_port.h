@@ -34,6 +34,11 @@ struct CallAddress {
   static constexpr int kPortOffset = 50;
 
   CallAddress(uint32_t shard, const std::string& process) {
+    if (BenchmarkConfig::getInstance().getConfig() == nullptr) {
+      throw CallError(
+          "without Mako's file, calls between shards need level 10 on every leader; remove "
+          "raft.level_max, and upgrade the replicas of version 0.4.0");
+    }
     const auto address = BenchmarkConfig::getInstance().getConfig()->shard(
         static_cast<int>(shard), mako::convertCluster(process));
     host = address.host;
