@@ -1,4 +1,5 @@
 # The tests of examples/kv_server. Each function test_NAME in test_*.py becomes the test kv_server.NAME.
+# Those that apply to any store also become mako_kv_server.NAME, which runs on the stand-in for Mako.
 
 find_package(PkgConfig QUIET)
 if(PKG_CONFIG_FOUND)
@@ -25,7 +26,13 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
   target_link_libraries(kv_stale_server PRIVATE kv_commands MakoRaft::mako_raft PkgConfig::LIBEVENT Threads::Threads)
   add_dependencies(kv_stale_server kv_server)
 
-  foreach(target kv_commands kv_server kv_fuzz_replay)
+  add_executable(mako_kv_server "${example}/mako_store.cc" "${example}/mako_worker.cc"
+    "$<FILTER:$<TARGET_OBJECTS:kv_server>,EXCLUDE,/shard_store[.]cc>")
+  target_include_directories(mako_kv_server PRIVATE ../mako_stand_in)
+  target_link_libraries(mako_kv_server PRIVATE kv_commands compiled_helper stand_in_allocations PkgConfig::LIBEVENT)
+  add_dependencies(mako_kv_server kv_server)
+
+  foreach(target kv_commands kv_server mako_kv_server kv_fuzz_replay)
     mako_raft_strict(${target})
   endforeach()
 
@@ -36,12 +43,23 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
     COMMENT "mako-raft: kv-history-checker")
 
   list(APPEND environment
-    "KV_SERVER=$<TARGET_FILE:kv_server>"
+    "KV_MAKO_SERVER=$<TARGET_FILE:mako_kv_server>"
     "KV_STALE_SERVER=$<TARGET_FILE:kv_stale_server>"
     "KV_FUZZ_REPLAY=$<TARGET_FILE:kv_fuzz_replay>"
     "KV_CHECKER=${CMAKE_CURRENT_BINARY_DIR}/checker/release/kv-history-checker"
     "KV_MAKO_RAFT=${MAKO_RAFT_COMMAND}")
 endif()
+
+function(mako_raft_kv_test server test_file case)
+  if(lacks_pytest OR NOT TARGET ${server})
+    add_test(NAME ${server}.${case} COMMAND sh -c "echo 'libevent or pytest is missing' && exit 77")
+  else()
+    add_test(NAME ${server}.${case}
+      COMMAND "${MAKO_RAFT_KV_PYTHON}" -m pytest -qs -rs --tb=short -p no:cacheprovider "${test_file}::test_${case}")
+    list(APPEND environment "KV_SERVER=$<TARGET_FILE:${server}>")
+  endif()
+  set_tests_properties(${server}.${case} PROPERTIES ENVIRONMENT "${environment}" SKIP_RETURN_CODE 77 TIMEOUT 240)
+endfunction()
 
 file(GLOB test_files CONFIGURE_DEPENDS test_*.py)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${test_files})
@@ -49,13 +67,10 @@ foreach(test_file IN LISTS test_files)
   file(STRINGS "${test_file}" cases REGEX "^def test_")
   list(TRANSFORM cases REPLACE "^def test_([a-z0-9_]+).*" "\\1")
   foreach(case IN LISTS cases)
-    if(lacks_pytest OR NOT TARGET kv_server)
-      add_test(NAME kv_server.${case} COMMAND sh -c "echo 'libevent or pytest is missing' && exit 77")
-    else()
-      add_test(NAME kv_server.${case}
-        COMMAND "${MAKO_RAFT_KV_PYTHON}" -m pytest -qs -rs --tb=short -p no:cacheprovider "${test_file}::test_${case}")
+    mako_raft_kv_test(kv_server "${test_file}" ${case})
+    if(test_file MATCHES "/test_(clients|commands|limits|replication)[.]py$" AND NOT case MATCHES "^the_fuzz_target_")
+      mako_raft_kv_test(mako_kv_server "${test_file}" ${case})
     endif()
-    set_tests_properties(kv_server.${case} PROPERTIES ENVIRONMENT "${environment}" SKIP_RETURN_CODE 77 TIMEOUT 240)
   endforeach()
 endforeach()
 set_tests_properties(kv_server.histories_are_linearizable_through_100_faults PROPERTIES TIMEOUT 900 COST 100)

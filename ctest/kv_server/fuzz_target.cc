@@ -60,7 +60,7 @@ void execute(const std::vector<kv::Request>& requests, const std::string& passwo
   // Creating a table takes longer than most inputs, so each of them undoes its writes instead.
   static kv::MemoryTable table;
   std::deque<kv::MemoryTransaction> executed;
-  const kv::Topology topology{true, "leader:1", {"follower:2"}};
+  const kv::Topology topology{true, 0, {{"leader:1", {"follower:2"}}, {}, {"other:3", {}}}};
   kv::Session session(password);
   bool knows_password = password.empty();
   int64_t now = 1'000'000;

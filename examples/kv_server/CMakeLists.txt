@@ -1,5 +1,6 @@
 # Copy this folder anywhere. With mako-raft and libevent installed, build it with:
 #   cmake -S . -B build -DCMAKE_BUILD_TYPE=Release && cmake --build build
+# The files mako_* are the store on Mako, which is built in Mako's tree. See docs/kv-server.md.
 cmake_minimum_required(VERSION 3.18)
 project(kv_server LANGUAGES CXX)
 

@@ -225,7 +225,7 @@ std::string scan(Keyspace& keys, const Request& request) {
   return resp::array(2) + resp::bulk(std::to_string(result.cursor)) + resp::array(found) + matches;
 }
 
-// Answers with the next cursor and the number of removed keys. See sweeper.h.
+// Answers with the next cursor and the number of removed keys. See ShardStore::sweep.
 std::string sweep(Keyspace& keys, const Request& request) {
   const Keyspace::Scan result = keys.scan(cursor_of(request[1]), Keyspace::kMaxScanKeys);
   return '+' + std::to_string(result.cursor) + ' ' + std::to_string(result.removed) + "\r\n";

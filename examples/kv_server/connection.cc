@@ -64,7 +64,7 @@ void Connection::advance() {
     service_.loop.post(std::exchange(closed_, nullptr));
   }
   if (phase_ >= Phase::kLingering) return;
-  if (!service_.topology.leader.empty()) has_given_up_ = false;
+  if (knows_leaders()) has_given_up_ = false;
   while (!is_executing_ && !is_output_full()) {
     take_requests();
     if (!dispatch()) break;
@@ -73,7 +73,7 @@ void Connection::advance() {
   if (is_fenced_ && service_.topology.is_leader) phase_ = Phase::kFinishing;
   // A busy leader may take any time, so the timer runs only while this replica does not lead.
   const bool is_stalled =
-      is_executing_ ? !service_.topology.is_leader : has_work() && service_.topology.leader.empty();
+      is_executing_ ? !service_.topology.is_leader : has_work() && !knows_leaders();
   is_stalled ? timer_.start(kLeaderTimeout) : timer_.stop();
   input_.size() < kInputBytes && !has_input_ended_ ? readable_.start() : readable_.stop();
   send();
@@ -122,7 +122,7 @@ void Connection::take(Session::Action action) {
 // Returns false if there is nothing to do, or no leader to do it.
 bool Connection::dispatch() {
   const Topology& topology = service_.topology;
-  const bool has_leader = !topology.leader.empty();
+  const bool has_leader = knows_leaders();
   if (!has_work() || (!has_leader && !has_given_up_)) return false;
   if (batch_.empty()) {
     wants_slots_ = false;
@@ -212,6 +212,13 @@ void Connection::resume_sending(short flags) {
   // timeout.
   if ((flags & EV_WRITE) == 0 && evbuffer_write(output_.get(), socket_.get()) <= 0) return close();
   advance();
+}
+
+// Whether the leaders are known that the next reply needs. A client would keep an incomplete list
+// of slots, and its scans would miss a shard.
+bool Connection::knows_leaders() const {
+  const Topology& topology = service_.topology;
+  return batch_.empty() && wants_slots_ ? topology.has_all_leaders() : !topology.leader().empty();
 }
 
 bool Connection::is_output_full() const {

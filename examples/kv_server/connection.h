@@ -57,6 +57,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void resume_sending(short flags);
   void close();
   size_t unsent_bytes() const { return evbuffer_get_length(output_.get()); }
+  bool knows_leaders() const;
   bool is_output_full() const;
   bool has_work() const { return !batch_.empty() || wants_slots_; }
 
@@ -77,7 +78,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::vector<std::string> later_replies_;
   // The total size of both vectors.
   size_t batch_bytes_ = 0;
-  // CLUSTER SLOTS follows the batch, and needs a leader too.
+  // CLUSTER SLOTS follows the batch.
   bool wants_slots_ = false;
   bool is_executing_ = false;
   // The wait for a leader has timed out, so further requests do not wait until one is known.

@@ -8,6 +8,10 @@ namespace {
 
 constexpr int kSlots = 16'384;
 
+int first_slot(size_t shard, size_t shards) {
+  return static_cast<int>((shard * kSlots + shards - 1) / shards);
+}
+
 std::string node_reply(const std::string& address) {
   const size_t colon = address.rfind(':');
   char id[41];
@@ -29,6 +33,8 @@ int slot_of(std::string_view key) {
   }
   return static_cast<int>(crc % kSlots);
 }
+
+size_t shard_of(int slot, size_t shards) { return slot * shards / kSlots; }
 
 std::string info_reply(const Topology& topology) {
   return resp::bulk(std::string("# Server\r\nserver_name:kv_server\r\nredis_version:7.0.0\r\n"
@@ -54,20 +60,29 @@ std::string command_reply() {
 }
 
 std::string slots_reply(const Topology& topology) {
-  std::string reply = resp::array(1) + resp::array(3 + topology.followers.size()) +
-                      resp::integer(0) + resp::integer(kSlots - 1) + node_reply(topology.leader);
-  for (const std::string& follower : topology.followers) reply += node_reply(follower);
+  const size_t shards = topology.shards.size();
+  std::string reply = resp::array(shards);
+  for (size_t shard = 0; shard < shards; ++shard) {
+    const Replicas& replicas = topology.shards[shard];
+    reply += resp::array(3 + replicas.followers.size()) + resp::integer(first_slot(shard, shards)) +
+             resp::integer(first_slot(shard + 1, shards) - 1) + node_reply(replicas.leader);
+    for (const std::string& follower : replicas.followers) reply += node_reply(follower);
+  }
   return reply;
 }
 
 std::string moved_reply(const Topology& topology, const Transaction& transaction) {
-  int slot = 0;
+  // A request without keys, such as SCAN, stays in this shard.
+  int slot = first_slot(topology.own_shard, topology.shards.size());
   for (const Request& request : transaction.requests) {
     if (find_command(request[0])->last_key == 0) continue;
     slot = slot_of(request[1]);
     break;
   }
-  return resp::error("MOVED " + std::to_string(slot) + ' ' + topology.leader);
+  // Any leader accepts the keys, but their own needs no calls to another shard.
+  const std::string& owner = topology.shards[shard_of(slot, topology.shards.size())].leader;
+  return resp::error("MOVED " + std::to_string(slot) + ' ' +
+                     (owner.empty() ? topology.leader() : owner));
 }
 
 }  // namespace kv

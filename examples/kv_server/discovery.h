@@ -1,4 +1,4 @@
-// The replies with which clients of Redis Cluster find the leader. One shard has all slots.
+// The replies with which clients of Redis Cluster find the leaders.
 #pragma once
 
 #include <string>
@@ -8,10 +8,13 @@
 namespace kv {
 
 int slot_of(std::string_view key);
+// The shards have equal ranges of slots, in their order. Stored keys depend on this.
+size_t shard_of(int slot, size_t shards);
 std::string info_reply(const Topology& topology);
 std::string command_reply();
-// These two need a topology with a leader.
+// Needs the leaders of all shards.
 std::string slots_reply(const Topology& topology);
+// Needs the leader of this shard.
 std::string moved_reply(const Topology& topology, const Transaction& transaction);
 
 }  // namespace kv

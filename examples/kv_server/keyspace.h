@@ -21,8 +21,8 @@ struct Entry {
   int64_t deadline = 0;
 };
 
-// The keys as one transaction sees them. Whatever meets an overdue key removes it, so that a later
-// leader with a slower clock cannot bring it back.
+// The keys as one transaction sees them. Whatever meets an overdue key removes it, so that a leader
+// with a slower clock, later or in another shard, cannot bring it back.
 class Keyspace {
  public:
   // Removing this many of the longest keys still fits into a transaction.
@@ -36,6 +36,20 @@ class Keyspace {
     uint64_t cursor = 0;
     size_t removed = 0;
   };
+
+  // The layout of a row.
+  static std::string first_row_at(uint64_t cursor) { return encode_number(cursor, kPrefix); }
+  static uint64_t cursor_in(std::string_view stored_key) {
+    return Reader(stored_key).number(kPrefix);
+  }
+  static std::string_view key_in(std::string_view stored_key) { return stored_key.substr(kPrefix); }
+  static int64_t deadline_in(std::string_view stored_value) {
+    return static_cast<int64_t>(Reader(stored_value).number(kPrefix));
+  }
+  static bool is_overdue(std::string_view stored_value, int64_t time) {
+    const int64_t deadline = deadline_in(stored_value);
+    return deadline != 0 && deadline < time;
+  }
 
   Keyspace(Rows& rows, int64_t time) : rows_(rows), now_(time) {}
 
@@ -69,17 +83,17 @@ class Keyspace {
   Scan scan(uint64_t cursor, size_t count) {
     count = std::clamp<size_t>(count, 1, kMaxScanKeys);
     Scan result;
-    std::vector<Rows::Row> rows = rows_.scan(encode_number(cursor, kPrefix), "", count);
+    std::vector<Rows::Row> rows = rows_.scan(first_row_at(cursor), "", count);
     if (rows.size() == count) {
       // The next call begins at the next hash, so this one takes all keys with the last hash.
-      result.cursor = Reader(rows.back().key).number(kPrefix) + 1;
-      const std::string before = result.cursor ? encode_number(result.cursor, kPrefix) : "";
+      result.cursor = cursor_in(rows.back().key) + 1;
+      const std::string before = result.cursor ? first_row_at(result.cursor) : "";
       for (Rows::Row& row : rows_.scan(rows.back().key + '\0', before, SIZE_MAX)) {
         rows.push_back(std::move(row));
       }
     }
     for (Rows::Row& row : rows) {
-      if (decode(row.key, std::move(row.value))) result.keys.push_back(row.key.substr(kPrefix));
+      if (decode(row.key, std::move(row.value))) result.keys.emplace_back(key_in(row.key));
     }
     result.removed = rows.size() - result.keys.size();
     return result;
@@ -97,11 +111,11 @@ class Keyspace {
 
   std::optional<Entry> decode(const std::string& stored_key, std::string value) {
     count_read(stored_key.size() + value.size());
-    const auto deadline = static_cast<int64_t>(Reader(value).number(kPrefix));
-    if (deadline != 0 && deadline < now_) {
+    if (is_overdue(value, now_)) {
       rows_.remove(stored_key);
       return std::nullopt;
     }
+    const int64_t deadline = deadline_in(value);
     value.erase(0, kPrefix);
     return Entry{std::move(value), deadline};
   }

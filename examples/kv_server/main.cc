@@ -11,7 +11,7 @@
 #include <fstream>
 
 #include "server.h"
-#include "shard_store.h"
+#include "store.h"
 
 namespace {
 
@@ -122,7 +122,7 @@ void serve(const Options& options) {
 
   // The port comes first, so that a replica that cannot serve never joins its shard.
   auto listener = kv::listen_at(loop, options.bind, options.port);
-  const auto store = kv::start_shard_store(loop, options.process, options.files, options.announce);
+  const auto store = kv::start_store(loop, options.process, options.files, options.announce);
   kv::Server server({loop, *store, options.password, {}}, std::move(listener), options.max_clients);
   std::fprintf(stderr, "kv_server: clients connect to %s, %s a password\n",
                options.announce.c_str(), options.password.empty() ? "without" : "with");

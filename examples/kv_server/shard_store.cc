@@ -1,11 +1,14 @@
-#include "shard_store.h"
-
+// The store on a mako_raft::Shard.
 #include <mako_raft/shard.h>
 
 #include <chrono>
+#include <cinttypes>
+#include <cstdio>
 #include <deque>
 
+#include "event_loop.h"
 #include "shard_database.h"
+#include "store.h"
 
 namespace kv {
 namespace {
@@ -14,10 +17,6 @@ using mako_raft::ShardResult;
 
 // Far longer than any backlog, because a repeated barrier waits for newer logs again.
 constexpr std::chrono::seconds kBarrierTimeout{60};
-
-int64_t now() {
-  return std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
-}
 
 Outcome outcome_of(std::string_view response) {
   Outcome outcome;
@@ -42,16 +41,16 @@ Outcome outcome_of(const ShardResult& result) {
 }
 
 Topology topology_of(const mako_raft::ShardState& state, const std::string& process) {
-  Topology topology{state.is_leader, {}, {}};
+  Replicas replicas;
   for (const auto& [name, address] : state.members) {
     if (!address) continue;
     if (name != state.leader) {
-      topology.followers.push_back(*address);
+      replicas.followers.push_back(*address);
     } else if (name == process ? state.is_leader : state.has_quorum) {
-      topology.leader = *address;
+      replicas.leader = *address;
     }
   }
-  return topology;
+  return {state.is_leader, 0, {replicas}};
 }
 
 // A batch that writes is one log. One that only reads waits for a read barrier instead.
@@ -75,6 +74,23 @@ class ShardStore : public Store {
           });
   }
 
+  void sweep(const std::vector<uint64_t>& cursors, SweepDone done) override {
+    std::vector<Transaction> batch;
+    for (const uint64_t cursor : cursors) {
+      batch.emplace_back().requests.push_back({"sweep", std::to_string(cursor)});
+    }
+    execute(batch, [cursors, done = std::move(done)](const Outcome& outcome) {
+      std::vector<Swept> ranges;
+      for (const std::string& reply : outcome.replies) {
+        // After an error, the walk moves past the keys that have caused it.
+        Swept range{cursors[ranges.size()] + (uint64_t{1} << 48), 0};
+        std::sscanf(reply.c_str(), "+%" SCNu64 " %zu", &range.cursor, &range.removed);
+        ranges.push_back(range);
+      }
+      done(ranges);
+    });
+  }
+
   void watch(std::function<void(Topology)> changed) override {
     changed_ = std::move(changed);
     watch_state(0);
@@ -84,7 +100,7 @@ class ShardStore : public Store {
 
  private:
   void read(const std::string& batch, const Done& done) {
-    const auto response = database_->read(ShardDatabase::log_of(now(), batch));
+    const auto response = database_->read(ShardDatabase::log_of(wall_clock(), batch));
     if (!response) return write(batch, done);
     done(outcome_of(*response));
   }
@@ -97,7 +113,7 @@ class ShardStore : public Store {
   // Batches wait for a full queue in order, so that small ones cannot starve a large one.
   void submit_writes() {
     for (; !writes_.empty(); writes_.pop_front()) {
-      const std::string log = ShardDatabase::log_of(now(), writes_.front().first);
+      const std::string log = ShardDatabase::log_of(wall_clock(), writes_.front().first);
       mako_raft::Pending receipt = shard_.try_submit(0, log);
       if (receipt.refusal() == MAKO_RAFT_QUEUE_FULL) {
         after(shard_.watch_queue(0, log.size()), [this](const ShardResult&) { submit_writes(); });
@@ -139,9 +155,9 @@ class ShardStore : public Store {
 
 }  // namespace
 
-std::unique_ptr<Store> start_shard_store(EventLoop& loop, const std::string& process,
-                                         const std::vector<std::string>& files,
-                                         const std::string& address) {
+std::unique_ptr<Store> start_store(EventLoop& loop, const std::string& process,
+                                   const std::vector<std::string>& files,
+                                   const std::string& address) {
   return std::make_unique<ShardStore>(loop, process, files, address);
 }
 

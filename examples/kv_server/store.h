@@ -1,7 +1,10 @@
 // What the server needs from a replicated store. All calls and callbacks are on the event loop.
 #pragma once
 
+#include <algorithm>
+#include <chrono>
 #include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -9,12 +12,31 @@
 
 namespace kv {
 
-// The addresses are those for clients, as HOST:PORT.
-struct Topology {
-  bool is_leader = false;
+class EventLoop;
+
+// The addresses for clients, as HOST:PORT.
+struct Replicas {
   // Empty while no leader is known that could serve.
   std::string leader;
   std::vector<std::string> followers;
+};
+
+struct Topology {
+  bool is_leader = false;
+  size_t own_shard = 0;
+  std::vector<Replicas> shards = std::vector<Replicas>(1);
+
+  const std::string& leader() const { return shards[own_shard].leader; }
+  bool has_all_leaders() const {
+    return std::none_of(shards.begin(), shards.end(),
+                        [](const Replicas& shard) { return shard.leader.empty(); });
+  }
+};
+
+struct Swept {
+  // The next range begins here. It is 0 after the last key.
+  uint64_t cursor = 0;
+  size_t removed = 0;
 };
 
 struct Outcome {
@@ -27,14 +49,29 @@ struct Outcome {
 class Store {
  public:
   using Done = std::function<void(const Outcome&)>;
+  using SweepDone = std::function<void(const std::vector<Swept>&)>;
 
   virtual ~Store() = default;
   // Executes the transactions in order, and calls `done` once, in a later turn of the loop.
   virtual void execute(const std::vector<Transaction>& batch, Done done) = 0;
+  // Looks at about Keyspace::kMaxScanKeys keys of this shard from each cursor on, and removes the
+  // overdue ones. It calls `done` in the same way, with the results for the first cursors.
+  virtual void sweep(const std::vector<uint64_t>& cursors, SweepDone done) = 0;
   // Reports the topology, and then each change. If the replica fails, the store stops the loop.
   virtual void watch(std::function<void(Topology)> changed) = 0;
   // Waits for the accepted batches. Throws if the replica has failed.
   virtual void shut_down() = 0;
 };
+
+// Starts the replica `process`, whose clients connect to `address`. The loop must outlive the
+// store. A program gets this function from either shard_store.cc or mako_store.cc.
+std::unique_ptr<Store> start_store(EventLoop& loop, const std::string& process,
+                                   const std::vector<std::string>& files,
+                                   const std::string& address);
+
+// The time by which keys expire, in milliseconds since 1970.
+inline int64_t wall_clock() {
+  return std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
+}
 
 }  // namespace kv

@@ -1,9 +1,6 @@
 // Removes the overdue keys that no client asks for.
 #pragma once
 
-#include <cinttypes>
-#include <cstdio>
-
 #include "event_loop.h"
 #include "store.h"
 
@@ -26,27 +23,17 @@ class Sweeper {
 
   void sweep(size_t scans) {
     if (!topology_.is_leader) return timer_.start(kPause);
-    std::vector<Transaction> batch(scans);
-    uint64_t cursor = cursor_;
-    for (Transaction& scan : batch) {
-      scan.requests.push_back({"sweep", std::to_string(cursor)});
-      cursor = hash_bytes(std::to_string(++samples_));
-    }
-    store_.execute(batch, [this](const Outcome& outcome) { swept(outcome.replies); });
+    std::vector<uint64_t> cursors{cursor_};
+    while (cursors.size() < scans) cursors.push_back(hash_bytes(std::to_string(++samples_)));
+    store_.sweep(cursors, [this](const std::vector<Swept>& ranges) { swept(ranges); });
   }
 
-  void swept(const std::vector<std::string>& replies) {
+  void swept(const std::vector<Swept>& ranges) {
+    if (!ranges.empty()) cursor_ = ranges[0].cursor;
     size_t total = 0;
-    for (size_t i = 0; i < replies.size(); ++i) {
-      // After an error, the walk moves past the keys that have caused it.
-      uint64_t cursor = cursor_ + (uint64_t{1} << 48);
-      size_t removed = 0;
-      std::sscanf(replies[i].c_str(), "+%" SCNu64 " %zu", &cursor, &removed);
-      if (i == 0) cursor_ = cursor;
-      total += removed;
-    }
-    if (total * 10 <= replies.size() * Keyspace::kMaxScanKeys) return timer_.start(kPause);
-    sweep(std::min(2 * replies.size(), kMaxScans));
+    for (const Swept& range : ranges) total += range.removed;
+    if (total * 10 <= ranges.size() * Keyspace::kMaxScanKeys) return timer_.start(kPause);
+    sweep(std::min(2 * ranges.size(), kMaxScans));
   }
 
   Store& store_;

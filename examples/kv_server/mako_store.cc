@@ -1,0 +1,180 @@
+// The store on a mako_raft::Database, with one shard or many.
+#include <chrono>
+#include <condition_variable>
+#include <deque>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <stdexcept>
+#include <thread>
+#include <utility>
+
+#include "event_loop.h"
+#include "mako_worker.h"
+#include "store.h"
+
+namespace kv {
+namespace {
+
+using mako_raft::Database;
+
+// A connection has one batch outstanding, and so has the sweeper, which bounds this queue.
+class JobQueue {
+ public:
+  using Job = std::function<void(MakoWorker&)>;
+
+  void push(Job job) {
+    std::unique_lock lock(mutex_);
+    jobs_.push_back(std::move(job));
+    lock.unlock();
+    changed_.notify_one();
+  }
+
+  // Returns no job once the queue is closed and empty.
+  Job pop() {
+    std::unique_lock lock(mutex_);
+    changed_.wait(lock, [this] { return is_closed_ || !jobs_.empty(); });
+    if (jobs_.empty()) return nullptr;
+    Job job = std::move(jobs_.front());
+    jobs_.pop_front();
+    return job;
+  }
+
+  void close() {
+    const std::lock_guard lock(mutex_);
+    is_closed_ = true;
+    changed_.notify_all();
+  }
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<Job> jobs_;
+  bool is_closed_ = false;
+};
+
+mako_raft::DatabaseOptions database_options() {
+  mako_raft::DatabaseOptions options;
+  // Most clients wait for each reply, so latency matters more than the size of the logs.
+  options.flush_interval = std::chrono::milliseconds(2);
+  options.handles_signals = false;
+  return options;
+}
+
+Topology topology_of(const mako_raft::DatabaseState& state) {
+  Topology topology{state.is_leader && state.is_executing, Database::shard(), {}};
+  for (const mako_raft::ShardAddresses& shard : state.addresses) {
+    topology.shards.push_back({shard.leader.value_or(""), shard.followers});
+  }
+  // Requests wait for a paused leader as they do for an election.
+  if (state.is_leader && !state.is_executing) topology.shards[topology.own_shard].leader.clear();
+  return topology;
+}
+
+// Any free worker executes a batch, and takes the next one while the replies become durable.
+class MakoStore : public Store {
+ public:
+  MakoStore(EventLoop& loop, const std::string& process, const std::vector<std::string>& files,
+            const std::string& address)
+      : loop_(loop), database_(Database::open(process, files, database_options())) {
+    for (uint32_t shard = 0; shard < Database::shards(); ++shard) {
+      tables_.push_back(&database_->open_table("keys", shard));
+    }
+    database_->publish_address(address);
+    database_->start();
+    while (threads_.size() < database_->workers()) threads_.emplace_back([this] { work(); });
+  }
+
+  // NOLINTNEXTLINE(bugprone-exception-escape): only a callback's thread may not shut down.
+  ~MakoStore() override {
+    if (!threads_.empty()) stop();
+  }
+
+  void execute(const std::vector<Transaction>& batch, Done done) override {
+    jobs_.push([this, batch, done = std::move(done)](MakoWorker& worker) {
+      std::vector<HeldReply> held = worker.execute(batch);
+      if (held.empty()) return loop_.post([done] { done({}); });
+      // The earlier outcomes are final when the last one is.
+      const mako_raft::Receipt last = held.back().receipt;
+      database_->on_outcome(last, [this, held = std::move(held), done](mako_raft::Outcome) mutable {
+        loop_.post([done, outcome = release(held)] { done(outcome); });
+      });
+      worker.sweep_for_writes();
+    });
+  }
+
+  // No client learns of these removals, so nothing waits until they are durable.
+  void sweep(const std::vector<uint64_t>& cursors, SweepDone done) override {
+    jobs_.push([this, cursors, done = std::move(done)](MakoWorker& worker) {
+      std::vector<Swept> ranges;
+      ranges.reserve(cursors.size());
+      for (const uint64_t cursor : cursors) ranges.push_back(worker.sweep(cursor));
+      loop_.post([done, ranges] { done(ranges); });
+    });
+  }
+
+  void watch(std::function<void(Topology)> changed) override {
+    database_->watch_state([this, changed](const mako_raft::DatabaseState& state) {
+      loop_.post([this, changed, state] {
+        if (database_->has_shut_down()) return;
+        state.failure ? loop_.stop() : changed(topology_of(state));
+      });
+    });
+  }
+
+  void shut_down() override {
+    stop();
+    if (failure_) throw std::runtime_error(*failure_);
+  }
+
+ private:
+  void work() {
+    try {
+      MakoWorker worker(*database_, tables_);
+      while (const JobQueue::Job job = jobs_.pop()) job(worker);
+    } catch (const std::exception& error) {
+      loop_.post([this, reason = std::string(error.what())] {
+        failure_ = reason;
+        loop_.stop();
+      });
+    }
+  }
+
+  // The durable transactions of a batch are its first ones, and the others share one outcome.
+  Outcome release(std::vector<HeldReply>& held) const {
+    Outcome released;
+    for (HeldReply& reply : held) {
+      const mako_raft::Outcome outcome = database_->outcome(reply.receipt);
+      if (outcome != mako_raft::Outcome::kDurable) {
+        released.is_rest_unknown = outcome != mako_raft::Outcome::kDropped;
+        break;
+      }
+      released.replies.push_back(std::move(reply.bytes));
+    }
+    return released;
+  }
+
+  void stop() {
+    if (std::optional<std::string> failure = database_->shut_down()) failure_ = std::move(failure);
+    jobs_.close();
+    for (std::thread& thread : std::exchange(threads_, {})) thread.join();
+  }
+
+  EventLoop& loop_;
+  const std::shared_ptr<Database> database_;
+  // By shard.
+  std::vector<mako_raft::Table*> tables_;
+  JobQueue jobs_;
+  std::vector<std::thread> threads_;
+  std::optional<std::string> failure_;
+};
+
+}  // namespace
+
+std::unique_ptr<Store> start_store(EventLoop& loop, const std::string& process,
+                                   const std::vector<std::string>& files,
+                                   const std::string& address) {
+  return std::make_unique<MakoStore>(loop, process, files, address);
+}
+
+}  // namespace kv
