@@ -106,6 +106,10 @@ impl LogFile for LeasedFile {
         self.with(|file| file.read_at(buffer, offset))
     }
 
+    fn read_onto(&self, buffer: &mut Vec<u8>, bytes: usize, offset: u64) -> io::Result<()> {
+        self.with(|file| file.read_onto(buffer, bytes, offset))
+    }
+
     fn write_at(&self, pieces: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
         self.with(|file| file.write_at(pieces, offset))
     }

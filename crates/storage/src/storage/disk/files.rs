@@ -15,6 +15,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
+use rustix::buffer::spare_capacity;
 use rustix::fs::{Advice, AtFlags, Dir, FallocateFlags, FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 use rustix::process::{getrlimit, Resource};
@@ -75,6 +76,15 @@ pub trait OpenDirectory: Send + Sync {
 pub trait LogFile: Send + Sync {
     /// Fills as much of `buffer` as the file has from `offset` on; returns how much.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
+    /// Appends `bytes` bytes from `offset` on to `buffer`, or fewer at the end of the file. Prefer it to a new zeroed buffer:
+    /// jemalloc zeroes a large one by returning its pages to the kernel, which costs more than the read.
+    fn read_onto(&self, buffer: &mut Vec<u8>, bytes: usize, offset: u64) -> io::Result<()> {
+        let start = buffer.len();
+        buffer.resize(start + bytes, 0);
+        let read = self.read_at(&mut buffer[start..], offset);
+        buffer.truncate(start + read.as_ref().unwrap_or(&0));
+        read.map(drop)
+    }
     /// Writes all the pieces, one behind the other, from `offset` on.
     fn write_at(&self, pieces: &[IoSlice<'_>], offset: u64) -> io::Result<()>;
     /// Writes without the page cache, and still needs a sync. The address, the length and the offset are multiples of
@@ -349,6 +359,21 @@ impl LogFile for RealFile {
             }
         }
         Ok(done)
+    }
+
+    fn read_onto(&self, buffer: &mut Vec<u8>, bytes: usize, mut offset: u64) -> io::Result<()> {
+        let _buffered = self.mode.read();
+        let end = buffer.len() + bytes;
+        buffer.reserve_exact(bytes);
+        while buffer.len() < end {
+            match rustix::io::retry_on_intr(|| rustix::io::pread(&self.file, spare_capacity(buffer), offset))? {
+                0 => break,
+                read => offset += read as u64,
+            }
+        }
+        // The buffer may have had space for more.
+        buffer.truncate(end);
+        Ok(())
     }
 
     fn write_at(&self, pieces: &[IoSlice<'_>], offset: u64) -> io::Result<()> {

@@ -113,6 +113,10 @@ impl Segment {
         }
     }
 
+    fn read_onto(&self, buffer: &mut Vec<u8>, bytes: usize, offset: u64) -> Result<(), DiskError> {
+        self.file.read_onto(buffer, bytes, offset).map_err(|e| DiskError::io("read", &self.path, e))
+    }
+
     /// Makes everything written to it durable.
     pub fn sync(&self) -> Result<(), DiskError> {
         self.file.sync().map_err(|e| DiskError::io("sync", &self.path, e))
@@ -138,21 +142,12 @@ impl<'a> Scanner<'a> {
         assert!(bytes <= WINDOW_BYTES, "a view fits the window");
         let end = self.window_at + self.window.len() as u64;
         if offset < self.window_at || offset + bytes as u64 > end {
-            if self.window.len() < WINDOW_BYTES {
-                self.window = vec![0; WINDOW_BYTES];
-            }
-            let read = self.read(offset, WINDOW_BYTES)?;
-            self.window.truncate(read);
+            self.window.clear();
             self.window_at = offset;
+            self.segment.read_onto(&mut self.window, WINDOW_BYTES, offset)?;
         }
         let start = (offset - self.window_at) as usize;
         Ok(&self.window[start..self.window.len().min(start + bytes)])
-    }
-
-    fn read(&mut self, offset: u64, bytes: usize) -> Result<usize, DiskError> {
-        let file = &self.segment.file;
-        file.read_at(&mut self.window[..bytes], offset)
-            .map_err(|e| DiskError::io("read", &self.segment.path, e))
     }
 
     /// The header at `offset`, or `None` when there is none.
@@ -169,16 +164,15 @@ impl<'a> Scanner<'a> {
         if !self.reaches(at + bytes as u64)? {
             return Ok(None);
         }
-        let body = if bytes <= WINDOW_BYTES {
-            Bytes::copy_from_slice(self.view(at, bytes)?)
-        } else {
-            let file = &self.segment.file;
-            let mut body = vec![0; bytes];
-            let read = file.read_at(&mut body, at).map_err(|e| DiskError::io("read", &self.segment.path, e))?;
-            body.truncate(read);
-            Bytes::from(body)
-        };
-        Ok(header.body_is_whole(&body).then_some((header, body)))
+        // The window has the header, so it also has the beginning of the body.
+        let ahead = &self.window[(at - self.window_at) as usize..];
+        let present = ahead.len().min(bytes);
+        let mut body = Vec::with_capacity(bytes);
+        body.extend_from_slice(&ahead[..present]);
+        if present < bytes {
+            self.segment.read_onto(&mut body, bytes - present, at + present as u64)?;
+        }
+        Ok(header.body_is_whole(&body).then(|| (header, body.into())))
     }
 
     /// Whether the file has so many bytes. It is asked again only when it had fewer.

@@ -155,8 +155,8 @@ impl GapFile {
         if start + u64::from(length) > file.length().map_err(failed)? {
             return Ok(None);
         }
-        let mut body = vec![0; length as usize];
-        file.read_at(&mut body, start).map_err(failed)?;
+        let mut body = Vec::new();
+        file.read_onto(&mut body, length as usize, start).map_err(failed)?;
         if xxh3(&body) != u64::from_le_bytes(checksum) {
             return Ok(None);
         }

@@ -54,12 +54,14 @@ impl PartFile {
         &self.path
     }
 
-    fn read_exact(&self, buffer: &mut [u8], offset: u64) -> Result<(), ReadError> {
-        let read = self.file.read_at(buffer, offset);
-        if read.map_err(|e| DiskError::io("read", &self.path, e))? < buffer.len() {
+    fn read_exact(&self, length: usize, offset: u64) -> Result<Vec<u8>, ReadError> {
+        let mut bytes = Vec::new();
+        let read = self.file.read_onto(&mut bytes, length, offset);
+        read.map_err(|e| DiskError::io("read", &self.path, e))?;
+        if bytes.len() < length {
             return Err(self.damaged(offset, "the file ends too early"));
         }
-        Ok(())
+        Ok(bytes)
     }
 
     fn damaged(&self, offset: u64, what: impl Into<String>) -> ReadError {
@@ -152,8 +154,7 @@ impl PieceScanner {
 
     pub fn next_piece(&mut self) -> Result<Option<Bytes>, ReadError> {
         let (length, crc) = self.header()?;
-        let mut piece = vec![0; length];
-        self.file.read_exact(&mut piece, self.offset + HEADER_BYTES)?;
+        let piece = self.file.read_exact(length, self.offset + HEADER_BYTES)?;
         if crc32c(&piece) != crc {
             return Err(self.damaged("a piece has the wrong checksum"));
         }
@@ -190,8 +191,7 @@ impl PieceScanner {
     }
 
     fn header(&self) -> Result<(usize, u32), ReadError> {
-        let mut header = [0; HEADER_BYTES as usize];
-        self.file.read_exact(&mut header, self.offset)?;
+        let header = self.file.read_exact(HEADER_BYTES as usize, self.offset)?;
         let mut fields = &header[..];
         let (length, crc) = (fields.get_u32_le() as usize, fields.get_u32_le());
         if length > PIECE_BYTES_MAX {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::model::{entries_write, entry, first_write, options, Model, Writer};
 use crate::types::durable::Write;
+use crate::storage::disk::files::real_file;
 use crate::storage::disk::{make_private, DiskError, DiskLog, DiskOptions, Durability, Prepare, RealFiles};
 
 fn background() -> DiskOptions {
@@ -29,6 +30,37 @@ fn random_writes_come_back_from_real_files_in_every_mode() {
             log.close().unwrap();
         }
     }
+}
+
+#[test]
+fn a_read_appends_what_was_asked_for_or_what_the_file_has() {
+    let file = real_file(tempfile::tempfile().unwrap().into());
+    file.write_at(&[std::io::IoSlice::new(b"0123456789")], 0).unwrap();
+    for capacity in [0, 100] {
+        let mut buffer = Vec::with_capacity(capacity);
+        for (bytes, offset) in [(3, 1), (0, 0), (5, 8), (5, 20), (1, 0)] {
+            file.read_onto(&mut buffer, bytes, offset).unwrap();
+        }
+        assert_eq!(buffer, b"123890");
+    }
+}
+
+#[test]
+fn records_come_back_wherever_the_read_ahead_ends_in_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = DiskOptions { durability: Durability::Os, segment_bytes: 16 << 20, ..background() };
+    let (_, mut log) = DiskLog::open(directory.path(), options.clone(), Arc::new(RealFiles)).unwrap();
+    log.append(&[first_write()]).unwrap();
+    let lengths = ((256 << 10) - 160..256 << 10).step_by(8).chain([10, 100_000, 200_000, 600_000, 10]);
+    let data = |length: usize| (0..length).map(|at| (at % 251) as u8).collect::<Vec<u8>>();
+    let written: Vec<_> = lengths.zip(1..).map(|(length, index)| entry(index, 1, data(length))).collect();
+    for one in &written {
+        log.append(&[entries_write(one.index + 1, vec![one.clone()])]).unwrap();
+    }
+    drop(log);
+    let (recovered, _log) = DiskLog::open(directory.path(), options, Arc::new(RealFiles)).unwrap();
+    let read = recovered.unwrap().older.unwrap().read(1, written.len() as u64 + 1, u64::MAX).unwrap();
+    assert!(read == written);
 }
 
 #[test]

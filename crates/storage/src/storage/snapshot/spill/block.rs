@@ -41,9 +41,9 @@ impl Block {
     }
 
     pub fn read(&self) -> io::Result<Vec<Entry>> {
-        let mut bytes = vec![0; self.length];
-        let read = self.file.read_at(&mut bytes, self.offset)?;
-        if read < self.length || xxh3(&bytes) != self.checksum {
+        let mut bytes = Vec::new();
+        self.file.read_onto(&mut bytes, self.length, self.offset)?;
+        if bytes.len() < self.length || xxh3(&bytes) != self.checksum {
             let reason = format!("the block that ends with entry {} is damaged", self.last_index);
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
