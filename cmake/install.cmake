@@ -62,7 +62,7 @@ install(DIRECTORY "${mako_raft_licences}/" DESTINATION "${mako_raft_doc_dir}")
 write_basic_package_version_file("${CMAKE_CURRENT_BINARY_DIR}/MakoRaftConfigVersion.cmake"
   VERSION "${MAKO_RAFT_VERSION}" COMPATIBILITY SameMajorVersion)
 install(FILES "${CMAKE_CURRENT_BINARY_DIR}/MakoRaftConfigVersion.cmake" "${MAKO_RAFT_ROOT}/cmake/define_targets.cmake"
-  DESTINATION "${MAKO_RAFT_PACKAGE_DIR}")
+  "${MAKO_RAFT_ROOT}/cmake/mako.cmake" DESTINATION "${MAKO_RAFT_PACKAGE_DIR}")
 
 configure_file("${MAKO_RAFT_ROOT}/cmake/finish_install.cmake.in" "${mako_raft_staging}/finish_install.cmake" @ONLY)
 install(SCRIPT "${mako_raft_staging}/finish_install.cmake")
