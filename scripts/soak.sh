@@ -30,12 +30,17 @@
 #   scripts/soak.sh --broken-links       two shards on six hosts, with each link broken in turn
 #   scripts/soak.sh --slow-scan          scans of one minute on 50 ms links, and an election during one
 #
+# Or the example server that KV_SERVER names:
+#   scripts/soak.sh --kv-endurance [MINUTES]   redis-benchmark with expiring keys, and two timed restarts (default 30)
+#   scripts/soak.sh --kv-faults [COUNT]        MULTI across two shards under faults, a third of them at 50 ms (default 30)
+#
 # Or real processes under faults, through the C++ surface: scripts/soak.sh --processes [MINUTES] [--rounds N] [--seed S]
 # It also takes --history H, --memory, --durable, --only FAULT and --plain (ctest/README.md), and stops at the first failed
 # check. scripts/soak.sh --processes --planted uses a library with planted bugs, and succeeds if each is found.
 set -eu
 . "$(dirname "$0")/tools.sh"
 case "${1:-}" in --recovery | --backups | --backup-faults | --faults | --busy | --upgrade | --bank | --cluster | --broken-links | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
+case "${1:-}" in --kv-*) exec "$root_dir/scripts/soak_kv.sh" "$@" ;; esac
 cd "$root_dir"
 
 # Runs the campaign and exits. Its files can be large, so they are kept only after a failure.
