@@ -394,7 +394,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     edits_ = detail::find_edits(*this);
     const bool has_new_edits = needs_new_edits || edits_.has_begun_new_edits();
     if (const std::string missing = edits_.missing(has_new_edits); !missing.empty()) {
-      throw std::runtime_error("Mako lacks edits that docs/mako.md describes: " + missing);
+      throw std::runtime_error(detail::describe_missing_edits(missing));
     }
 #ifndef FAIL_NEW_VERSION
     // Mako would otherwise read the low digit of a wide timestamp as an earlier epoch.

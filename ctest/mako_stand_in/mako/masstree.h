@@ -84,6 +84,7 @@ class Masstree {
       const std::lock_guard<std::mutex> guard(tree_.mutex_, std::adopt_lock);
       if (change > 0) {
         if (tree_.nodes_.empty()) tree_.first_slot_ = key_;
+        if (lacks("leaf_permutation")) tree_.last_slot_ = key_;
         if (!tree_.nodes_.emplace(key_, new (thread.take_node()) Node{row_}).second) {
           fail("a key is inserted twice");
         }
@@ -117,6 +118,7 @@ class Masstree {
 
   int stable_last_key_compare(const key_type& key, int, threadinfo&) const {
     const std::lock_guard<std::mutex> guard(mutex_);
+    if (lacks("leaf_permutation")) return key.text.compare(last_slot_);
     if (!nodes_.empty()) return key.text.compare(nodes_.rbegin()->first);
     return lacks("empty_leaf") ? key.text.compare(first_slot_) : 1;
   }
@@ -154,6 +156,7 @@ class Masstree {
   std::map<std::string, Node*> nodes_;
   // It stays when the leaf is emptied.
   std::string first_slot_;
+  std::string last_slot_;
 };
 
 }  // namespace stand_in

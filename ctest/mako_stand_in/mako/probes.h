@@ -17,12 +17,14 @@ namespace stand_in {
   std::abort();
 }
 
+// An edit or a part of one. A test may change it while no other thread runs.
+inline const char* lacking = std::getenv("STAND_IN_LACKS");
+
 inline bool lacks(std::string_view edit) {
 #ifdef STAND_IN_EDITS_OF_0_3_0
-  if (edit != "pending_batch") return true;
+  if (edit == "delete" || edit == "empty_leaf" || edit == "free_order") return true;
 #endif
-  static const char* const name = std::getenv("STAND_IN_LACKS");
-  return name != nullptr && edit == name;
+  return lacking != nullptr && edit == lacking;
 }
 
 // Tests with one thread turn it off, because each yield is slow on a busy machine.

@@ -90,19 +90,29 @@ inline char* write_node(char* version, size_t size, const mako::Node& node) {
   return static_cast<char*>(std::memcpy(version + size - sizeof node, &node, sizeof node));
 }
 
+// Mako's own reclamation is only counted.
+inline void reclaim_versions([[maybe_unused]] versioned_str_struct& row,
+                             [[maybe_unused]] char* link) {
+#ifndef STAND_IN_EDITS_OF_0_3_0
+  if (MultiVersionValue::reclaim != nullptr && !lacks("reclaim")) {
+    mako::Node unfilled{};
+    MultiVersionValue::reclaim(
+        &row, lacks("late_reclaim") ? &unfilled : reinterpret_cast<mako::Node*>(link));
+    if (!lacks("else")) return;
+  }
+#endif
+  ++TThread::lazy_reclaims;
+}
+
 // For a moment, the row has the new address and the old length.
 inline void add_version(versioned_str_struct& row, const std::string& stored, mako::Node node) {
   auto* const bytes = static_cast<char*>(std::malloc(stored.size()));
   stored.copy(bytes, stored.size());
   node.data_size = static_cast<int16_t>(row.length());
   node.data = row.data();
-  [[maybe_unused]] char* const link = write_node(bytes, stored.size(), node);
+  char* const link = write_node(bytes, stored.size(), node);
   row.modifyData(bytes);
-#ifndef STAND_IN_EDITS_OF_0_3_0
-  if (MultiVersionValue::reclaim != nullptr && !lacks("reclaim")) {
-    MultiVersionValue::reclaim(&row, reinterpret_cast<mako::Node*>(link));
-  }
-#endif
+  reclaim_versions(row, link);
   maybe_yield(/*rounds=*/4);
   row.set_length(static_cast<int>(stored.size()));
 }

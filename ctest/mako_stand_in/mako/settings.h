@@ -71,6 +71,8 @@ inline thread_local bool keeps_versions = false;
 inline thread_local bool isHomeWarehouse = false;
 inline thread_local Transaction* txn = nullptr;
 inline thread_local mako::ShardClient* sclient = nullptr;
+inline thread_local int lazy_reclaims = 0;
+inline int counter() { return lazy_reclaims; }
 inline void set_id(int value) { id = value; }
 inline void set_pid(int value) { partition = value; }
 inline void enable_multiverison() { keeps_versions = true; }

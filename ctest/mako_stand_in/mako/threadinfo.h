@@ -115,6 +115,7 @@ class threadinfo {
     }
     // Without the edit, recent entries are freed with the first old one.
     if (stand_in::lacks("free_order") && limbo_.front().epoch < limit) limit = UINT64_MAX;
+    if (stand_in::lacks("oldest_epoch") && limbo_.front().epoch < limit) ++limit;
     while (!limbo_.empty() && limbo_.front().epoch < limit) {
       const Retired oldest = limbo_.front();
       limbo_.pop_front();

@@ -11,7 +11,7 @@
 
 #include "timestamps.h"
 
-// The batch that this thread is filling. If the linker misses it, see step 2 of docs/mako.md.
+// The batch that this thread is filling. If the linker misses it, run `mako-raft prepare-mako`.
 extern thread_local StringAllocator* pending_batch;
 
 namespace mako_raft::detail {

@@ -1,9 +1,11 @@
-// Finds out which of the edits in docs/mako.md this Mako has. Most would be missed only after a
-// failover, when the data is already wrong.
+// Finds out which of the edits in docs/mako-edits.md this Mako has, and whether those that were
+// made by hand are right. Most would be missed only after a failover, when the data is already
+// wrong.
 #ifndef MAKO_RAFT_DATABASE_EDITS_H
 #define MAKO_RAFT_DATABASE_EDITS_H
 
 #include <cstdint>
+#include <cstring>
 #include <future>
 #include <mako.hh>
 #include <string>
@@ -19,6 +21,14 @@
 
 namespace mako_raft::detail {
 
+constexpr const char* kEditAdvice =
+    ". Run `mako-raft prepare-mako DIR` on Mako's tree and rebuild. If the command refuses a file "
+    "that was edited by hand, restore that file first";
+
+inline std::string describe_missing_edits(const std::string& names) {
+  return "Mako lacks edits that docs/mako-edits.md describes: " + names + kEditAdvice;
+}
+
 struct Edits {
   bool exposes_batch = false;
   // The others are new since version 0.3.0.
@@ -28,10 +38,13 @@ struct Edits {
   bool declares_reclaim = false;
   bool calls_reclaim = false;
   bool versions_deletes = false;
-  // The last three are new since version 0.4.0.
+  // These three are new since version 0.4.0.
   bool guards_empty_leaves = false;
   bool frees_in_order = false;
-  std::vector<std::string> missing_removal_edits = {};
+  RemovalEdits removal = {};
+  // Only a faulty edit causes these.
+  bool reclaims_twice = false;
+  bool misreads_leaves = false;
 
   // Those of version 0.3.0 are enough for TPC-C, without undo or wide timestamps.
   bool has_begun_new_edits() const {
@@ -39,21 +52,24 @@ struct Edits {
   }
 
   // Masstree removes empty layers while it frees memory.
-  bool allows_freeing() const { return frees_in_order && missing_removal_edits.empty(); }
+  bool allows_freeing() const {
+    return frees_in_order && removal.missing.empty() && removal.faulty.empty();
+  }
   // Purging empties leaves and frees rows all the time.
   bool allows_purging() const { return calls_reclaim && guards_empty_leaves && allows_freeing(); }
 
   // A build with only the edits of an earlier release keeps running.
   std::vector<std::string> warnings() const {
     const auto warning = [](const std::string& edit, const std::string& consequence) {
-      return "Mako lacks the edit of " + edit + " that docs/mako.md describes, so " + consequence +
-             ", and deleted rows are not purged. Make the edit and rebuild";
+      return "Mako lacks the edit of " + edit + " that docs/mako-edits.md describes, so " +
+             consequence + ", and deleted rows are not purged" + kEditAdvice;
     };
     std::vector<std::string> texts;
     if (!calls_reclaim) {
-      texts.emplace_back(
+      texts.push_back(
           "Mako has only the edits of version 0.3.0, so a deposed leader must reload, and the "
-          "shard stops after 420 million transactions; see docs/mako.md");
+          "shard stops after 420 million transactions" +
+          std::string(kEditAdvice));
     }
     if (!guards_empty_leaves) {
       texts.push_back(warning("masstree/masstree_struct.hh",
@@ -62,7 +78,7 @@ struct Edits {
     if (!frees_in_order) {
       texts.push_back(warning("masstree/kvthread.cc", "aborted inserts leak their memory"));
     }
-    for (const std::string& edit : missing_removal_edits) {
+    for (const std::string& edit : removal.missing) {
       texts.push_back(warning(edit, "it is not safe to remove keys"));
     }
     return texts;
@@ -72,13 +88,18 @@ struct Edits {
   std::string missing(bool needs_new_edits) const {
     const std::pair<bool, const char*> edits[] = {
         {exposes_batch, "the assignment of pending_batch in sto/Transaction.cc"},
-        {has_wide_node || !needs_new_edits, "the 48 bits of Node::timestamp in lib/common.h"},
+        {has_wide_node || !needs_new_edits,
+         "the 48 unsigned bits of Node::timestamp in lib/common.h"},
         {has_wide_counter || !needs_new_edits, "the 64-bit local_replica_id in sto/sync_util.hh"},
         {has_wide_transaction || !needs_new_edits, "the 64-bit tid_unique_ in sto/Transaction.hh"},
         {declares_reclaim || !needs_new_edits, "the member reclaim in sto/multiversion.hh"},
-        {calls_reclaim || !needs_new_edits, "the call of reclaim in sto/multiversion.hh"},
+        {calls_reclaim || !needs_new_edits,
+         "the call of reclaim directly before lazyReclaim in sto/multiversion.hh"},
+        {!reclaims_twice, "the else between reclaim and lazyReclaim in sto/multiversion.hh"},
         {versions_deletes || !needs_new_edits,
          "the new version after a delete in sto/MassTrans.hh"},
+        {!misreads_leaves, "the index of the last key in the leaf in masstree/masstree_struct.hh"},
+        {removal.faulty.empty(), removal.faulty.c_str()},
     };
     std::string names;
     for (const auto& [is_made, name] : edits) {
@@ -87,6 +108,14 @@ struct Edits {
     return names;
   }
 };
+
+// More bits would lengthen the padding of each value, which calls between shards carry.
+template <class Node>
+bool is_wide_node() {
+  Node node{};
+  --node.timestamp;  // wraps to its maximum
+  return static_cast<uint64_t>(node.timestamp) == (uint64_t{1} << 48U) - 1;
+}
 
 using ReclaimFunction = void (*)(StoredRow*, mako::Node*);
 
@@ -100,7 +129,8 @@ inline bool set_reclaim(ReclaimFunction, ...) { return false; }
 
 // Inserts, updates and deletes a row of a scratch table, as a worker would.
 inline void observe_transactions(mbta_wrapper& database, Edits& edits) {
-  static bool was_reclaim_called = false;
+  // The version that each call of reclaim was given.
+  static std::vector<const char*> reclaimed;
   Executor::current();
   mbta_ordered_index table("probe", kFirstTable, &database);
   const std::string key = "key";
@@ -112,20 +142,29 @@ inline void observe_transactions(mbta_wrapper& database, Edits& edits) {
     database.commit_txn(transaction);
   };
 
-  was_reclaim_called = false;
-  edits.declares_reclaim =
-      set_reclaim([](StoredRow*, mako::Node*) { was_reclaim_called = true; }, 0);
-  run(false);
-  run(false);
-  edits.calls_reclaim = was_reclaim_called;
-
-  const auto word = [&] {
+  const auto observe = [&] {
     const RcuScope reading;
-    return Observation::word_of(*Tree(table).find(key));
+    return Observation::of(*Tree(table).find(key));
   };
-  const uint64_t word_before = word();
+  const auto note_reclaim = [](StoredRow*, mako::Node* link) {
+    mako::Node node;
+    std::memcpy(&node, static_cast<void*>(link), sizeof node);
+    reclaimed.push_back(node.data);
+  };
+
+  reclaimed.clear();
+  edits.declares_reclaim = set_reclaim(note_reclaim, 0);
+  run(false);
+  const char* const inserted = observe().newest.bytes();
+  // Mako counts the calls of its own lazyReclaim there.
+  const int lazy_reclaims = TThread::counter();
+  run(false);
+  edits.calls_reclaim = reclaimed.size() == 1 && reclaimed[0] == inserted;
+  edits.reclaims_twice = edits.calls_reclaim && TThread::counter() != lazy_reclaims;
+
+  const uint64_t word_before = observe().word;
   run(true);
-  edits.versions_deletes = word() != word_before;
+  edits.versions_deletes = observe().word != word_before;
   set_reclaim(&Executor::retire_previous_version, 0);
   rows_own_old_versions = !edits.calls_reclaim;
 
@@ -135,13 +174,15 @@ inline void observe_transactions(mbta_wrapper& database, Edits& edits) {
 
 // Without the guard, an empty leaf compares a key with whatever its first slot held last, and a
 // lookup then stays in a leaf that has been split.
-inline bool guards_empty_leaves(mbta_wrapper& database) {
+inline void observe_leaves(mbta_wrapper& database, Edits& edits) {
   mbta_ordered_index table("probe", kFirstTable, &database);
   const Tree tree(table);
   const RcuScope reading;
   for (const char* const key : {"z", "a"}) tree.insert(key, make_row("value", 0));
+  // The last key is not in the last slot.
+  edits.misreads_leaves = tree.is_beyond_its_leaf("z") || !tree.is_beyond_its_leaf("zz");
   for (const char* const key : {"z", "a"}) tree.erase(key);
-  return tree.is_beyond_its_leaf("m");
+  edits.guards_empty_leaves = tree.is_beyond_its_leaf("m");
 }
 
 // Masstree must free everything that is old enough and nothing else, also at the end of one of its
@@ -186,27 +227,31 @@ inline bool frees_in_order() {
     free_old();
     if (old.calls != count) return false;
   }
-  return true;
+  // A reader may still use what was retired in its own epoch.
+  Retired in_use;
+  thread.rcu_register(&old);
+  Rcu::advance();
+  thread.rcu_register(&in_use);
+  for (uint64_t lag = Rcu::epoch() - Rcu::oldest_in_use(); lag > 0; --lag) Rcu::advance();
+  free_old();
+  return in_use.calls == 0;
 }
 
 // Call it before any other transaction. It also installs Executor::retire_previous_version, and
 // lets Masstree free memory if that is safe.
 inline Edits find_edits(mbta_wrapper& database) {
   Edits edits;
-  mako::Node node{};
-  --node.timestamp;  // wraps to its maximum
-  const uint64_t highest_counter = node.timestamp;
-  edits.has_wide_node = highest_counter > kWideLimit / kTimestampStep;
+  edits.has_wide_node = is_wide_node<mako::Node>();
   edits.has_wide_counter = sizeof(Counter) == sizeof(uint64_t);
   edits.has_wide_transaction = sizeof TThread::txn->tid_unique_ == sizeof(uint64_t);
   Rcu::let_masstree_free(true);
   edits.frees_in_order = frees_in_order();
-  edits.missing_removal_edits = find_missing_removal_edits();
+  edits.removal = find_removal_edits();
   Rcu::let_masstree_free(edits.allows_freeing());
   // On a thread of its own, because Mako keeps a transaction's state in thread-local variables.
   std::async(std::launch::async, [&] {
     observe_transactions(database, edits);
-    edits.guards_empty_leaves = guards_empty_leaves(database);
+    observe_leaves(database, edits);
   }).get();
   return edits;
 }
