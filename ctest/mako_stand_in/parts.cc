@@ -5,6 +5,7 @@
 #include <mako_raft/dbtest/table_names.h>
 #include <malloc.h>
 
+#include "faulty_edits.h"
 #include "offline_shard.h"
 #include "purging.h"
 
@@ -224,7 +225,7 @@ void the_digest_covers_every_part_of_a_row() {
 
 void delivery_finds_the_oldest_order_from_a_stale_cursor() {
   struct FirstOrder : abstract_ordered_index::scan_callback {
-    new_order::key key = {0, 0};
+    new_order::key key = {0, 0, 0};
     bool invoke(const char* text, size_t size, const std::string&) override {
       Decode(std::string(text, size), key);
       return false;
@@ -232,17 +233,18 @@ void delivery_finds_the_oldest_order_from_a_stale_cursor() {
   };
   Database database;
   NewOrderTable table("new_order_0", 1, &database);
+  int32_t warehouse = 1;
   const auto next_order = [&](int32_t cursor, int32_t district = 10) {
     FirstOrder first;
-    const std::string end = Encode({district, INT32_MAX});
+    const std::string end = Encode({warehouse, district, INT32_MAX});
     CHECK(database.run(5, [&] {
-      table.scan(nullptr, Encode({district, cursor}), &end, first, nullptr);
+      table.scan(nullptr, Encode({warehouse, district, cursor}), &end, first, nullptr);
     }));
     return first.key.no_o_id;
   };
   const auto add = [&](int32_t district, int32_t id, std::string_view value) {
     const RcuScope reading;
-    Tree(table).insert(Encode({district, id}), make_row(value, 10));
+    Tree(table).insert(Encode({warehouse, district, id}), make_row(value, 10));
   };
   for (int32_t id = 50; id < 100; ++id) add(10, id, kTombstone);
   CHECK(next_order(0) == 0);
@@ -256,6 +258,21 @@ void delivery_finds_the_oldest_order_from_a_stale_cursor() {
   CHECK(next_order(105, 9) == 0);
   add(9, 7, "new");
   CHECK(next_order(105, 9) == 7);
+
+  // So has each warehouse that shares the table.
+  warehouse = 2;
+  add(9, 8, "new");
+  CHECK(next_order(105, 9) == 8);
+}
+
+void only_warehouses_beyond_the_eighteenth_share_tables() {
+  TpccTableNames names(/*warehouses_per_shard=*/24);
+  CHECK(names.add_local("item") == "item");
+  for (int number = 0; number < 24; ++number) {
+    const std::string table = "stock_" + std::to_string(number < 18 ? number : number - 18);
+    CHECK(names.add_local("stock_" + std::to_string(number)) == table);
+    CHECK(names.translate("stock_remote_" + std::to_string(25 + number)) == table);
+  }
 }
 
 void a_remote_table_of_tpcc_gets_the_name_that_its_shard_uses() {
@@ -339,8 +356,10 @@ int main() {
   the_digest_covers_every_part_of_a_row();
   delivery_finds_the_oldest_order_from_a_stale_cursor();
   a_remote_table_of_tpcc_gets_the_name_that_its_shard_uses();
+  only_warehouses_beyond_the_eighteenth_share_tables();
   a_missing_edit_is_named();
   outcomes_are_final_once_the_leadership_has_ended();
   purging::run_all(edits);
+  faulty_edits::run_all();
   return 0;
 }

@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <string>
+#include <string_view>
 #include <thread>
 
 #include "../surface/check.h"
@@ -20,6 +21,13 @@ struct ThreadScope {
   ThreadScope(abstract_db& of, bool is_loader) : database(of) { of.thread_init(is_loader, 0); }
   ~ThreadScope() { database.thread_end(); }
 };
+
+// If THROW_IN names this kind of thread, it makes a call that the headers refuse.
+inline void maybe_throw(abstract_db& database, std::string_view thread) {
+  const char* const chosen = std::getenv("THROW_IN");
+  if (chosen == nullptr || thread != chosen) return;
+  for (int call = 0; call < 2; ++call) database.thread_init(false, 0);
+}
 
 // The first warehouse's stock has the counter, and the second's has the rows.
 inline void execute(abstract_db* database, const TpccTables& tables) {
@@ -52,6 +60,7 @@ inline void execute(abstract_db* database, const TpccTables& tables) {
 
 inline void work(abstract_db* database, const TpccTables& tables) {
   const ThreadScope scope(*database, false);
+  maybe_throw(*database, "worker");
   if (BenchmarkConfig::getInstance().waits_for_ready_files()) {
     fail("the workers would wait for files of the other shards");
   }
@@ -77,6 +86,7 @@ inline void work(abstract_db* database, const TpccTables& tables) {
 // SUBMIT_BAD_LOG, it commits a log that cannot be replayed.
 inline void bench_loader::run() {
   const stand_in::ThreadScope scope(*database, true);
+  stand_in::maybe_throw(*database, "loader");
   const std::string initial = mako::Encode("initial");
   str_arena arena;
   if (std::getenv("SUBMIT_BAD_LOG")) {

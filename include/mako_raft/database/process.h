@@ -58,11 +58,8 @@ inline void take_place_in_cluster(BenchmarkConfig& settings) {
                              ", but the cluster file makes this shard " +
                              std::to_string(cluster.shard()));
   }
-  // Each worker and each helper needs one of Mako's thread ids.
-  if (cluster.shards() * mako_raft_partitions() > kLoaderThreadId ||
-      cluster.shards() * mako::NUM_TABLES_PER_SHARD > INT16_MAX) {
-    throw std::runtime_error("Mako has too few thread ids or table ids for " + shards +
-                             " shards with this many partitions");
+  if (cluster.shards() * mako::NUM_TABLES_PER_SHARD > INT16_MAX) {
+    throw std::runtime_error("Mako has too few table ids for " + shards + " shards");
   }
   settings.setShardIndex(cluster.shard());
 }
@@ -118,6 +115,14 @@ inline void set_up_library(BenchmarkConfig& settings) {
                              std::to_string(mako_raft_partitions()));
   }
   take_place_in_cluster(settings);
+
+  // Each worker and each helper needs one of Mako's thread ids.
+  const size_t workers_max = kLoaderThreadId / settings.getNshards();
+  if (settings.getNthreads() > workers_max) {
+    throw std::runtime_error("--num-threads is " + std::to_string(settings.getNthreads()) +
+                             ", but Mako has thread ids for at most " +
+                             std::to_string(workers_max) + " workers in each shard");
+  }
 }
 
 // Sets up Mako's allocator. With several shards, Mako would also start to exchange watermarks.

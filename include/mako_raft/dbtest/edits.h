@@ -19,7 +19,7 @@ struct TpccTables {
   std::set<int> history;
 };
 
-// Returns the message for an edit whose absence this batch shows, or null.
+// Returns the name of an edit whose absence this batch shows, or null.
 inline const char* find_missing_edit(std::string_view batch, uint64_t newest_timestamp,
                                      const TpccTables& tables) {
   // A payment reads the counter a moment before it commits.
@@ -42,10 +42,10 @@ inline const char* find_missing_edit(std::string_view batch, uint64_t newest_tim
   });
   for (const uint64_t order : orders) {
     if (district_updates.count(order) != 0) continue;
-    return "Mako lacks an edit that docs/mako.md describes: g_new_order_fast_id_gen in tpcc.cc";
+    return "g_new_order_fast_id_gen in tpcc.cc";
   }
   if (!has_wrong_date) return nullptr;
-  return "Mako lacks an edit that docs/mako.md describes: the date in txn_payment in tpcc.cc";
+  return "the date in txn_payment in tpcc.cc";
 }
 
 }  // namespace mako_raft::dbtest

@@ -6,12 +6,13 @@
 #include <cstddef>
 #include <mako.hh>
 #include <string>
+#include <vector>
 
 #include "../database/local_table.h"
 
 namespace mako_raft::dbtest {
 
-// The undelivered orders of one warehouse, which one worker uses.
+// The undelivered orders of one or more warehouses, each of which one worker uses.
 //
 // Delivery scans each district from a cursor in that worker's memory. If deliveries were dropped,
 // the cursor is too high and skips orders. This table starts the scan at the district's first order
@@ -21,19 +22,22 @@ class NewOrderTable : public detail::LocalTable {
   using LocalTable::LocalTable;
 
   // Call it while the workers are parked.
-  void distrust_cursors() { has_valid_cursor_.reset(); }
+  void distrust_cursors() {
+    for (Districts& districts : valid_cursors_) districts.reset();
+  }
 
   void scan(void* transaction, const std::string& from, const std::string* before,
             scan_callback& callback, str_arena* strings) override {
     new_order::key key;
     Decode(from, key);
-    if (has_valid_cursor_.test(key.no_d_id)) {
+    Districts& has_valid_cursor = valid_cursors_.at(key.no_w_id - 1);
+    if (has_valid_cursor.test(key.no_d_id)) {
       return LocalTable::scan(transaction, from, before, callback, strings);
     }
     key.no_o_id = 0;
     Forwarder forwarder(callback);
     LocalTable::scan(transaction, Encode(key), before, forwarder, strings);
-    has_valid_cursor_.set(key.no_d_id, forwarder.has_seen_a_row);
+    has_valid_cursor.set(key.no_d_id, forwarder.has_seen_a_row);
   }
 
  private:
@@ -50,7 +54,11 @@ class NewOrderTable : public detail::LocalTable {
   };
 
   // Districts are numbered from 1 to 10.
-  std::bitset<11> has_valid_cursor_;
+  using Districts = std::bitset<11>;
+
+  // By warehouse, so that no two workers write the same element.
+  std::vector<Districts> valid_cursors_ =
+      std::vector<Districts>(BenchmarkConfig::getInstance().getNthreads());
 };
 
 }  // namespace mako_raft::dbtest

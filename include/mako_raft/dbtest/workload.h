@@ -5,8 +5,6 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <cstdio>
-#include <cstdlib>
 #include <mako.hh>
 #include <memory>
 #include <mutex>
@@ -18,6 +16,7 @@
 
 #include "../database.h"
 #include "edits.h"
+#include "fatal_errors.h"
 #include "new_order_table.h"
 #include "table_names.h"
 #include "unused_rpcs.h"
@@ -65,11 +64,10 @@ class Workload : public Database {
       const uint64_t newest = Host::timestamp(partition, data, size);
       if (detail::TableMarker::is_one({data, size})) return newest;
       if (newest == 0 || takeovers_ > 1 || checked_batches_++ >= kCheckedBatches) return newest;
-      if (const char* const text =
+      if (const char* const edit =
               find_missing_edit({data, size}, newest, workload_.checked_tables_)) {
         // An orderly shutdown would commit this batch, and spoil the data for a corrected build.
-        std::fprintf(stderr, "dbtest: %s\n", text);
-        std::_Exit(1);
+        exit_at_once(detail::describe_missing_edits(edit).c_str());
       }
       return newest;
     }
@@ -172,16 +170,22 @@ class Workload : public Database {
     return committed;
   }
 
+  // The constructor of Mako's runner calls it. Unwinding would destroy the runner's unused
+  // barriers, which abort without a message.
   abstract_ordered_index* open_index(const std::string& name, int shard) override {
-    if (shard >= 0 && static_cast<uint32_t>(shard) != this->shard())
-      return open_remote(name, shard);
-    abstract_ordered_index* const table = Database::open_index(name, shard);
-    names_.add_local(name);
+    const bool is_remote = shard >= 0 && static_cast<uint32_t>(shard) != this->shard();
+    return exit_on_exception(
+        [&] { return is_remote ? open_remote(name, shard) : open_local(names_.add_local(name)); });
+  }
+
+  abstract_ordered_index* open_local(const std::string& name) {
+    abstract_ordered_index* const table = Database::open_index(name, static_cast<int>(shard()));
     const int id = table->get_table_id();
     if (name.rfind("district", 0) == 0) checked_tables_.district.insert(id);
     if (name.rfind("history", 0) == 0) checked_tables_.history.insert(id);
     if (name.rfind("new_order", 0) != 0) return table;
-    checked_tables_.new_order.insert(id);
+    const bool is_installed = !checked_tables_.new_order.insert(id).second;
+    if (is_installed) return table;
     return new_order_tables_.emplace_back(&install_table<NewOrderTable>(name, id));
   }
 

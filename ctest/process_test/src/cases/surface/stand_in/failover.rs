@@ -19,6 +19,8 @@ cases! {
     the_example_bank_of_3ac14c7c_runs_on_a_stand_in,
     the_example_bank_of_9b1a0a26_runs_on_a_stand_in,
     dbtest_spans_two_shards_on_a_stand_in,
+    dbtest_has_tables_for_24_warehouses_on_a_stand_in,
+    dbtest_names_an_error_inside_a_stand_in,
 }
 
 const EXECUTES: &str = "executes";
@@ -49,11 +51,12 @@ fn dbtest_header_failover_on_a_stand_in() {
         let mut command = command(&shard, 0, WIDE);
         assert_fails(&mut shard, 0, command.args(arguments), message);
     }
-    for edit in ["pending_batch", "reclaim", "delete"] {
+    for edit in ["pending_batch", "reclaim", "else", "delete"] {
         let mut command = command(&shard, 0, WIDE);
         let log = assert_fails(&mut shard, 0, command.env("STAND_IN_LACKS", edit), "lacks edits");
         let names = log.split_once("describes: ").unwrap().1.lines().next().unwrap();
         assert!(names.contains(edit) && !names.contains(';'), "{names}");
+        assert!(names.contains("mako-raft prepare-mako"), "{names}");
     }
     fail_over(&mut shard);
 
@@ -230,11 +233,38 @@ fn run_and_restart_bank(program: &str) {
 
 /// The stand-in aborts if Mako would start its own RPCs or its exchange of watermarks, or wait for
 /// the files of other shards. Each transaction reads two tables of the other shard.
+fn dbtest_names_an_error_inside_a_stand_in() {
+    let mut shard = Terminals::create();
+    shard.configure(1, 2);
+    for thread in ["loader", "worker"] {
+        let mut command = command(&shard, 0, WIDE);
+        command.env("THROW_IN", thread);
+        assert_fails(&mut shard, 0, &command, "dbtest: this thread is a worker already");
+    }
+    for (workers, message) in [(18, "dbtest: cannot open the table"), (63, "at most 62 workers")] {
+        shard.configure(1, workers);
+        let mut command = command(&shard, 0, WIDE);
+        command.arg("1").arg(workers.to_string()).env("EXTRA_TABLESPACE", "1");
+        assert_fails(&mut shard, 0, &command, message);
+    }
+}
+
 fn dbtest_spans_two_shards_on_a_stand_in() {
+    run_dbtest_on_two_shards(2);
+}
+
+fn dbtest_has_tables_for_24_warehouses_on_a_stand_in() {
+    run_dbtest_on_two_shards(24);
+}
+
+fn run_dbtest_on_two_shards(partitions: usize) {
     let mut shards = create_cluster::<2>(1);
+    for (number, shard) in (0..).zip(&shards) {
+        shard.configure_shard(number, 1, partitions);
+    }
     for shard in &mut shards {
         let mut command = command(shard, 0, WIDE);
-        shard[0].start(command.args(["2", "2"]));
+        shard[0].start(command.arg("2").arg(partitions.to_string()));
     }
     shards.iter().for_each(|shard| shard.await_line(0, EXECUTES));
     for shard in &mut shards {
