@@ -82,7 +82,8 @@ int64_t total_of(Txn& txn, const Bank& bank, unsigned branch) {
   return total;
 }
 
-// A service would keep each client's reply here, and send it once the outcome is final.
+// The replies whose outcomes are not final yet. These workers are never idle, so they ask between
+// transactions. A service uses Database::on_outcome instead, as kv_server/mako_store.cc does.
 class Replies {
  public:
   Replies(const Bank& bank, unsigned worker) : bank_(bank), worker_(worker) {}
@@ -175,7 +176,7 @@ void work(const Bank& bank, unsigned id) {
     }
     // A former leader still owes its clients their replies.
     replies.send_final_ones(std::chrono::steady_clock::now() + kIdleTime);
-    // A service would redirect its clients there.
+    // A service would redirect its clients to Database::address_of(*leader).
     const std::optional<mako_raft::ShardLeader> leader = bank.database.leader();
     if (id == 0 && leader && std::exchange(known_leader, leader->name) != leader->name) {
       std::printf("the leader is %s at %s\n", leader->name.c_str(), leader->host.c_str());
