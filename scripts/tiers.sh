@@ -44,6 +44,7 @@ smoke_tests='
   surface.the_example_bank_of_ mako_bank_3ac14c7c mako_bank_9b1a0a26
   surface.shard_class shard_class
   kv_server.(redis_cli_|redis_py_continues_|replies_agree_|nothing_is_served_|nothing_is_executed_after_a_redirect) kv_server
+  mako_kv_server.(redis_cli_|nothing_is_executed_after_a_redirect) mako_kv_server
   examples.three_replicas_and_one_is_killed_c$ example_c
   cluster.(steady|mako_model|kill_the_leader_under_load|learner|bad_input|bad_files)$ node own_names
   snapshots.a_frozen_bank_undoes_ bank_host

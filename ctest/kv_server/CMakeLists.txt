@@ -32,7 +32,9 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
   target_link_libraries(mako_kv_server PRIVATE kv_commands compiled_helper stand_in_allocations PkgConfig::LIBEVENT)
   add_dependencies(mako_kv_server kv_server)
 
-  foreach(target kv_commands kv_server mako_kv_server kv_fuzz_replay)
+  add_library(kv_fast_clock SHARED fast_clock.c)
+
+  foreach(target kv_fast_clock kv_commands kv_server mako_kv_server kv_fuzz_replay)
     mako_raft_strict(${target})
   endforeach()
 
@@ -45,6 +47,8 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
   list(APPEND environment
     "KV_MAKO_SERVER=$<TARGET_FILE:mako_kv_server>"
     "KV_STALE_SERVER=$<TARGET_FILE:kv_stale_server>"
+    "KV_FAST_CLOCK=$<TARGET_FILE:kv_fast_clock>"
+    "KV_FAILING_SYNC=$<TARGET_FILE:failing_sync>"
     "KV_FUZZ_REPLAY=$<TARGET_FILE:kv_fuzz_replay>"
     "KV_CHECKER=${CMAKE_CURRENT_BINARY_DIR}/checker/release/kv-history-checker"
     "KV_MAKO_RAFT=${MAKO_RAFT_COMMAND}")

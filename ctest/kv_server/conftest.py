@@ -55,7 +55,10 @@ def new_shard(directory, program):
         def create(*options, server="KV_SERVER", password=None, start=True, **settings):
             settings = {"election_ms": 10_000, "busy_poll_us": 0, **settings}
             command = [program(server), *options]
-            created = Shard(directory, command, program("KV_MAKO_RAFT"), settings, password)
+            # Mako has a worker for each partition.
+            partitions = 2 if command[0].name.startswith("mako_") else 1
+            tool = program("KV_MAKO_RAFT")
+            created = Shard(directory, command, tool, settings, password, partitions)
             shards.enter_context(closing(created))
             if start:
                 created.start()

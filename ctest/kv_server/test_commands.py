@@ -106,9 +106,11 @@ def test_expired_keys_are_swept_without_a_read(shard):
 
     before = snapshot_bytes()
     client.pipeline(*(["SET", i, "x" * 100, "EX", 86_400] for i in range(3000)))
-    assert snapshot_bytes() > before + 300_000
+    # On Mako a follower saves it, and may not have replayed the last writes.
+    wait_for("the keys", lambda: snapshot_bytes() > before + 300_000)
     client.pipeline(*(["PEXPIRE", i, 50] for i in range(3000)))
-    wait_for("the sweep", lambda: snapshot_bytes() == before)
+    # Mako may have recorded the name of its table since. One remaining key would add more.
+    wait_for("the sweep", lambda: snapshot_bytes() < before + 100)
     shard.command("check")
 
 

@@ -68,16 +68,19 @@ def transfer(shard, history, victim):
     insist(shard, "transfer", "--to", (victim if victim in followers else followers[0]).name)
 
 
-def test_histories_are_linearizable_through_100_faults(new_shard, directory, program, seed):
+def check_history_through_faults(faults, server, new_shard, directory, program, seed):
+    """Returns how many replicas were rebuilt, and how many requests had each result."""
     checker = program("KV_CHECKER")
-    shard = new_shard(election_ms=300, log_disk_bytes="1 MiB", log_memory_bytes="1 MiB")
+    shard = new_shard(
+        server=server, election_ms=300, log_disk_bytes="1 MiB", log_memory_bytes="1 MiB"
+    )
     shard.compact()
     shard.heal()
     rng = random.Random(seed)
     history = History()
     counts = Counter()
     with history.load([it.address for it in shard.replicas], seed):
-        for fault in rng.sample([kill, wipe, freeze, transfer] * 25, 100):
+        for fault in rng.sample([kill, wipe, freeze, transfer] * (faults // 4), faults):
             victim = shard.leader() if rng.random() < 0.7 else rng.choice(shard.followers())
             start = time.monotonic()
             await_progress(history)
@@ -93,8 +96,13 @@ def test_histories_are_linearizable_through_100_faults(new_shard, directory, pro
             counts["refused" if it.is_refused else "answered" if it.returned else "unknown"] += 1
     print(dict(counts))
     assert history.violations(checker, directory) == []
-    assert all(counts[it] for it in ("rebuilt", "refused", "answered", "unknown"))
     insist(shard, "check")
+    return counts
+
+
+def test_histories_are_linearizable_through_100_faults(new_shard, directory, program, seed):
+    counts = check_history_through_faults(100, "KV_SERVER", new_shard, directory, program, seed)
+    assert all(counts[it] for it in ("rebuilt", "refused", "answered", "unknown"))
 
 
 def test_a_planted_stale_read_is_found(new_shard, directory, program):

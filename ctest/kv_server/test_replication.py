@@ -3,10 +3,11 @@
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import pytest
 from fixture.client import Error, is_unknown
-from fixture.processes import wait_for
+from fixture.processes import CommandError, wait_for
 
 
 def assert_never_executes(shard, replica, client):
@@ -146,3 +147,23 @@ def test_data_survives_a_restart_of_all_replicas(new_shard):
         shard.compact()
     assert shard.leader().snapshots_loaded()
     shard.command("check")
+
+
+def test_a_leader_whose_disk_fails_exits(new_shard, directory, program):
+    shard = new_shard(start=False)
+    for replica in shard.replicas:
+        trigger = f"MAKO_RAFT_TEST_FAILING_SYNC={directory / replica.name}.fails"
+        replica.command[:0] = ["env", f"LD_PRELOAD={program('KV_FAILING_SYNC')}", trigger]
+    shard.start()
+    leader = shard.leader()
+    client = leader.connect()
+    count = client.call("INCR", "n")
+    (directory / f"{leader.name}.fails").touch()
+    with suppress(ConnectionError):
+        while client.call("INCR", "n") == count + 1:
+            count += 1
+    with pytest.raises(CommandError, match="exited with 1"):
+        wait_for("the exit", leader.process.check_running)
+    with pytest.raises(CommandError):
+        leader.stop()
+    assert int(shard.leader().call("GET", "n")) in (count, count + 1)

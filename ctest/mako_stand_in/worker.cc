@@ -19,6 +19,7 @@
 #include "commands.h"
 #include "other_worker.h"
 #include "scans.h"
+#include "service.h"
 
 namespace {
 
@@ -201,6 +202,8 @@ void run_tests(Database& database, const std::string& process) {
     return database.open_table(std::to_string(number--));
   };
   CHECK(throws([&] { const Worker early(database); }) && !database.leader());
+  service::every_kind_of_outcome_is_notified_once();
+  service::the_highest_epoch_leads_another_shard();
   database.start();
 
   Worker worker(database);
@@ -220,6 +223,10 @@ void run_tests(Database& database, const std::string& process) {
   scans::a_scan_skips_an_uncommitted_insert(database, worker, unused_table());
   scans::a_locked_row_is_a_conflict(database, worker, unused_table());
   scans::concurrent_scans_are_serializable(database, worker, unused_table());
+  service::a_callback_waits_for_durability(database, worker, unused_table());
+  service::a_callback_can_use_the_database(database, worker, unused_table());
+  service::a_pipeline_stays_in_one_leadership(database, worker);
+  service::a_peek_passes_busy_rows(database, worker, unused_table());
   a_transaction_sees_its_own_writes(worker, table);
   a_transaction_beyond_a_limit_writes_nothing(worker, table);
   a_worker_that_has_ended_makes_way_for_another(database, table);
@@ -227,7 +234,8 @@ void run_tests(Database& database, const std::string& process) {
   const Receipt read =
       worker.execute([&](Txn& txn) { CHECK(txn.get(table, "c") == "last"); }).value();
   CHECK(final_outcome(database, read) == Outcome::kDurable);
-  CHECK(!database.shut_down() && database.outcome(read) == Outcome::kDurable);
+  service::a_watcher_sees_each_change(database, worker, unused_table());
+  CHECK(database.outcome(read) == Outcome::kDurable);
   CHECK(!database.wait_until_executing() && !worker.execute([](Txn&) {}) && !database.leader());
 }
 

@@ -1,0 +1,99 @@
+"""What only the store on Mako has: undo, several workers, and a clock in each shard."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import pytest
+from fixture.client import Error, is_unknown
+from fixture.cluster import key_in, two_shards
+from fixture.processes import run, wait_for
+from test_histories import check_history_through_faults
+
+
+@pytest.fixture
+def stopped_cluster(directory, program):
+    programs = program("KV_MAKO_SERVER"), program("KV_MAKO_RAFT")
+    with closing(two_shards(directory, *programs, election_ms=5000, busy_poll_us=0)) as cluster:
+        yield cluster
+
+
+def call_leader(cluster, shard, *request):
+    """For a request that can be repeated if the leaders move."""
+
+    def attempt():
+        reply = cluster.leader(shard).call(*request)
+        return not isinstance(reply, Error) and [reply]
+
+    return wait_for("a reply", attempt)[0]
+
+
+def test_a_key_that_a_faster_shard_has_seen_expired_stays_so(stopped_cluster, program):
+    cluster = stopped_cluster
+    for replica in cluster.shards[1]:
+        replica.command[:0] = ["env", f"LD_PRELOAD={program('KV_FAST_CLOCK')}"]
+    cluster.create()
+    absent = {"GET": None, "MGET": [None], "EXISTS": 0, "TTL": -2, "PERSIST": 0}
+    for command, reply in absent.items():
+        key = key_in(0, command)
+        assert call_leader(cluster, 0, "SET", key, "B", "EX", 1800) == "OK"
+        assert call_leader(cluster, 0, "GET", key) == b"B"
+        assert call_leader(cluster, 1, command, key) == reply
+        assert call_leader(cluster, 0, "GET", key) is None
+
+
+def test_a_dropped_pipeline_is_repeated_or_redirected(stopped_cluster):
+    cluster = stopped_cluster
+    cluster.create()
+    # On a busy machine, the connection may give up before the undo.
+    for attempt in range(5):
+        key = key_in(0, attempt)
+        leader, other = cluster.leaders()
+        client = leader.connect()
+        other.process.freeze()
+        client.send(*[["INCR", key], ["GET", key]] * 300)
+        wait_for("held logs", lambda it=leader: it.status()["watermark"]["held_logs"])
+        other.stop()
+        replies = []
+        try:
+            while len(replies) < 600:
+                replies.append(client.receive())
+        except ConnectionError:
+            assert isinstance(replies[-1], Error)
+        has_undone = "has undone its dropped transactions" in leader.log.read_text()
+        if has_undone and not any(map(is_unknown, replies)):
+            break
+        cluster.heal()
+    else:
+        pytest.fail("no undo has decided the outcome")
+    answered = sum(not isinstance(it, Error) for it in replies)
+    expected = [reply for count in range(1, 301) for reply in (count, b"%d" % count)]
+    assert replies[:answered] == expected[:answered]
+    assert int(call_leader(cluster, 0, "GET", key) or 0) == (answered + 1) // 2
+
+
+def test_conflicting_workers_lose_no_increment(new_shard):
+    leader = new_shard(server="KV_MAKO_SERVER").leader()
+
+    def increment(_):
+        return leader.connect().pipeline(*[["INCR", "n"]] * 600)
+
+    with ThreadPoolExecutor(6) as pool:
+        counts = list(pool.map(increment, range(6)))
+    assert all(it == sorted(it) for it in counts)
+    assert sorted(count for it in counts for count in it) == [*range(1, 3601)]
+
+
+def test_more_partitions_than_mako_supports_are_refused(new_shard, directory):
+    replica = new_shard(server="KV_MAKO_SERVER", start=False).replicas[0]
+    file = directory / "shard.yml"
+    settings = json.loads(file.read_text())
+    settings["site"]["server"] = [[f"s{row}:{17000 + row}"] for row in range(81)]
+    settings["process"] = {f"s{row}": replica.name for row in range(81)}
+    file.write_text(json.dumps(settings))
+    assert "Mako supports at most 80" in run(*replica.command, status=1)
+
+
+def test_histories_on_mako_are_linearizable_through_8_faults(new_shard, directory, program, seed):
+    counts = check_history_through_faults(8, "KV_MAKO_SERVER", new_shard, directory, program, seed)
+    assert counts["answered"]
