@@ -7,6 +7,8 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
+from fixture.client import Client
+from fixture.processes import Process, private_host, wait_for
 from fixture.shard import Shard
 
 
@@ -70,3 +72,15 @@ def new_shard(directory, program):
 @pytest.fixture
 def shard(new_shard):
     return new_shard()
+
+
+@pytest.fixture
+def redis(directory, program):
+    # Both are one program, which acts by its name. Debian's redis-server is such a link too.
+    server = directory / "redis-server"
+    server.symlink_to(program("redis-check-rdb"))
+    host, port = private_host(), 16379
+    options = ["--bind", host, "--port", port, "--dir", directory, "--save", ""]
+    process = Process(server, *options, log=directory / "redis.log")
+    yield wait_for("redis-server", lambda: Client((host, port)))
+    process.stop()

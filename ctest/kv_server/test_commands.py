@@ -2,22 +2,9 @@
 
 import time
 
-import pytest
-from fixture.client import Client, Error
-from fixture.processes import Process, private_host, run, wait_for
+from fixture.client import Error
+from fixture.processes import run, wait_for
 from random_requests import FAR_FUTURE, SIGNATURES, Requests, write_fuzz_inputs
-
-
-@pytest.fixture
-def redis(directory, program):
-    # Both are one program, which acts by its name. Debian's redis-server is such a link too.
-    server = directory / "redis-server"
-    server.symlink_to(program("redis-check-rdb"))
-    host, port = private_host(), 16379
-    options = ["--bind", host, "--port", port, "--dir", directory, "--save", ""]
-    process = Process(server, *options, log=directory / "redis.log")
-    yield wait_for("redis-server", lambda: Client((host, port)))
-    process.stop()
 
 
 def assert_same(request, ours, theirs, skew):
@@ -33,6 +20,10 @@ def assert_same(request, ours, theirs, skew):
 
 def test_replies_agree_with_redis(shard, redis, seed):
     client = shard.leader().connect()
+    compare_with_redis(client, client.scan, redis, seed)
+
+
+def compare_with_redis(client, scan, redis, seed):
     generator = Requests(seed)
     succeeded, failed = set(), set()
     skew = 0
@@ -55,7 +46,7 @@ def test_replies_agree_with_redis(shard, redis, seed):
                 queued = []
         if number % 3 == 0:
             options = generator.scan_options()
-            assert set(client.scan(*options)) == set(redis.scan(*options)), options
+            assert set(scan(*options)) == set(redis.scan(*options)), options
         untested = set(SIGNATURES) - (failed & succeeded) - {"NOSUCH"}
         if number >= 200 and not untested:
             break
