@@ -6,6 +6,7 @@
 #include <malloc.h>
 
 #include "faulty_edits.h"
+#include "loading.h"
 #include "offline_shard.h"
 #include "purging.h"
 
@@ -361,5 +362,6 @@ int main() {
   outcomes_are_final_once_the_leadership_has_ended();
   purging::run_all(edits);
   faulty_edits::run_all();
+  loading::run_all();
   return 0;
 }

@@ -9,6 +9,7 @@
 #include <new>
 #include <string>
 
+#include "leaf.h"
 #include "rows.h"
 #include "threadinfo.h"
 
@@ -67,6 +68,8 @@ class Masstree {
   // The tree is locked from `find_insert` until `finish`.
   class LockingCursor {
    public:
+    using leaf_type = LeafOf<Masstree>;
+
     LockingCursor(Masstree& tree, lcdf::Str key) : tree_(tree), key_(key.copy()) {}
 
     bool find_insert(threadinfo& thread) {
@@ -78,6 +81,7 @@ class Masstree {
     }
 
     versioned_str_struct*& value() { return row_; }
+    leaf_type* node() const { return leaf_type::around(tree_, key_); }
 
     // 1 inserts the key, -1 removes it, and 0 changes nothing.
     void finish(int change, threadinfo& thread) {
@@ -130,6 +134,8 @@ class Masstree {
   }
 
  private:
+  friend class LeafOf<Masstree>;
+
   struct Node {
     versioned_str_struct* row;
   };

@@ -35,14 +35,23 @@ struct TransactionTid {
 // Its own buffer follows it in memory.
 class versioned_str_struct {
  public:
+  static int size_for(int length) {
+    return static_cast<int>(sizeof(versioned_str_struct)) + (length + 15) / 16 * 16;
+  }
+
   static versioned_str_struct* make(const std::string& stored, uint64_t word) {
-    const size_t capacity = (stored.size() + 15) / 16 * 16;
-    auto* const row =
-        new (std::malloc(sizeof(versioned_str_struct) + capacity)) versioned_str_struct;
+    const auto length = static_cast<int>(stored.size());
+    return make(stored.data(), length, size_for(length), word, std::malloc);
+  }
+
+  static versioned_str_struct* make(const char* stored, int length, int size, uint64_t word,
+                                    void* (*allocate)(size_t)) {
+    auto* const row = new (allocate(size)) versioned_str_struct;
     row->word_ = word;
-    row->capacity_ = static_cast<int>(capacity);
+    row->capacity_ = size - size_for(0);
     row->data_ = reinterpret_cast<char*>(row + 1);
-    row->length_ = static_cast<int>(stored.copy(row->data_, stored.size()));
+    row->length_ = length;
+    std::memcpy(row->data_, stored, length);
     return row;
   }
 

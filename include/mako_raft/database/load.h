@@ -2,9 +2,12 @@
 #ifndef MAKO_RAFT_DATABASE_LOAD_H
 #define MAKO_RAFT_DATABASE_LOAD_H
 
+#include <sys/mman.h>
+
 #include <algorithm>
 #include <condition_variable>
 #include <cstdint>
+#include <cstdlib>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -14,6 +17,7 @@
 #include <string_view>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "node_pool.h"
 #include "snapshot_format.h"
@@ -21,10 +25,31 @@
 
 namespace mako_raft::detail {
 
+// A load fills fresh memory in ascending order. An allocation at the start of a huge page asks for
+// it, which saves 511 page faults if nothing has touched it yet. Temporary buffers ask too, because
+// they alternate with the rows.
+inline void* prefer_huge_page(void* block, size_t size) {
+  constexpr size_t kHugePageBytes = size_t{2} << 20U;
+  // The page may begin with the unused end of a large block.
+  constexpr size_t kPaddingMax = size_t{64} << 10U;
+  static thread_local char* last_page = nullptr;
+  char* const end = static_cast<char*>(block) + size;
+  const size_t offset = reinterpret_cast<uintptr_t>(end) % kHugePageBytes;
+  if (offset != 0 && offset < size + kPaddingMax && end - offset != last_page) {
+    last_page = end - offset;
+    // It is only advice, so a failure does no harm.
+    madvise(last_page, kHugePageBytes, MADV_HUGEPAGE);
+  }
+  return block;
+}
+
 // Whole rows of a snapshot, which replace everything in a range of keys.
 struct RowBlock {
+  // Counts from 0.
+  uint64_t number = 0;
   KeyRange range;
   std::string rows;
+  size_t row_count = 0;
 };
 
 // Cuts what follows the header of a snapshot into blocks.
@@ -43,7 +68,12 @@ class BlockReader {
     const std::string_view all = std::string_view(buffer_).substr(position_);
     std::string_view left = all;
     std::string_view last_key;
-    while (begins_with_row(left)) last_key = take_row(left, is_wide_).key;
+    size_t count = 0;
+    for (; begins_with_row(left); ++count) last_key = take_row(left, is_wide_).key;
+    block.number = blocks_++;
+    block.row_count = count;
+    block.rows.reserve(all.size() - left.size());
+    prefer_huge_page(block.rows.data(), block.rows.capacity());
     block.rows = all.substr(0, all.size() - left.size());
     block.range = rest_;
     position_ += block.rows.size();
@@ -81,6 +111,7 @@ class BlockReader {
 
   Reader& reader_;
   const bool is_wide_;
+  uint64_t blocks_ = 0;
   KeyRange rest_;
   std::string buffer_;
   size_t position_ = 0;
@@ -130,32 +161,61 @@ class BlockQueue {
 // Gets the table and the row for each deleted row of a snapshot, on any thread.
 using DeletionListener = std::function<void(int, const RowView&)>;
 
-// Changes only the rows that differ, which on a former leader are few. Returns the newest
-// timestamp.
-inline uint64_t load_block(Tables& tables, const RowBlock& block, bool is_wide,
-                           const DeletionListener& on_deletion) {
-  const int table = block.range.table;
-  TableCursor old(tables, block.range);
-  uint64_t newest = 0;
-  for (std::string_view rest = block.rows; !rest.empty();) {
-    const RowView row = take_row(rest, is_wide);
-    newest = std::max(newest, row.timestamp);
-    if (on_deletion && row.value == kTombstone) on_deletion(table, row);
-    for (; !old.at_end() && old.row().key < row.key; old.advance()) {
-      tables.erase(table, old.row().key);
-    }
-    if (old.at_end() || old.row().key != row.key) {
-      tables.insert(table, row);
-      continue;
-    }
-    if (old.row().timestamp != row.timestamp || old.row().value != row.value) {
-      tables.overwrite(table, row);
-    }
-    old.advance();
+// Loads one block in two steps. Blocks take the first in parallel, and the second in order, because
+// Masstree fills its leaves only with keys that arrive at the end. It leaves others half empty.
+class BlockLoader {
+ public:
+  BlockLoader(Tables& tables, RowBlock block) : tables_(tables), block_(std::move(block)) {}
+  BlockLoader(const BlockLoader&) = delete;
+  BlockLoader& operator=(const BlockLoader&) = delete;
+
+  ~BlockLoader() {
+    for (const KeyedRow& unused : tail_) std::free(unused.row);
   }
-  for (; !old.at_end(); old.advance()) tables.erase(table, old.row().key);
-  return newest;
-}
+
+  uint64_t number() const { return block_.number; }
+
+  // Changes only the rows that differ, which on a former leader are few. Rows after the last old
+  // one are only allocated. Returns the newest timestamp.
+  uint64_t merge(bool is_wide, const DeletionListener& on_deletion) {
+    const int table = block_.range.table;
+    TableCursor old(tables_, block_.range);
+    tail_.reserve(block_.row_count);
+    prefer_huge_page(tail_.data(), tail_.capacity() * sizeof(KeyedRow));
+    uint64_t newest = 0;
+    for (std::string_view rest = block_.rows; !rest.empty();) {
+      const RowView row = take_row(rest, is_wide);
+      newest = std::max(newest, row.timestamp);
+      if (on_deletion && row.value == kTombstone) on_deletion(table, row);
+      for (; !old.at_end() && old.row().key < row.key; old.advance()) {
+        tables_.erase(table, old.row().key);
+      }
+      if (old.at_end()) {
+        StoredRow* const stored = make_row(row.value, row.timestamp, allocate_row);
+        tail_.push_back({row.key, stored});
+      } else if (old.row().key != row.key) {
+        tables_.insert(table, row);
+      } else {
+        if (old.row().timestamp != row.timestamp || old.row().value != row.value) {
+          tables_.overwrite(table, row);
+        }
+        old.advance();
+      }
+    }
+    for (; !old.at_end(); old.advance()) tables_.erase(table, old.row().key);
+    return newest;
+  }
+
+  void insert_tail() { tables_.insert_all(block_.range.table, std::exchange(tail_, {})); }
+
+ private:
+  static void* allocate_row(size_t size) { return prefer_huge_page(allocate(size), size); }
+
+  Tables& tables_;
+  const RowBlock block_;
+  // Their keys point into the block.
+  std::vector<KeyedRow> tail_;
+};
 
 // Reads what follows the header. Returns the newest timestamp.
 template <class Reader>
@@ -181,7 +241,9 @@ uint64_t load_tables(Tables& tables, const ShardFlags& flags, Reader& reader,
         if (reads && queue.has_space()) continue;
         return NodePool::donate();
       }
-      const uint64_t timestamp = load_block(tables, block, flags.has_wide_rows(), on_deletion);
+      const auto loader = std::make_shared<BlockLoader>(tables, std::exchange(block, {}));
+      const uint64_t timestamp = loader->merge(flags.has_wide_rows(), on_deletion);
+      tables.pool().in_order(loader->number(), [loader] { loader->insert_tail(); });
       const std::lock_guard<std::mutex> guard(mutex);
       newest = std::max(newest, timestamp);
     }

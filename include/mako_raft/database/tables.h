@@ -86,6 +86,12 @@ class Tables {
     rows.insert(row.key, make_row(row.value, row.timestamp));
   }
 
+  // The same for many rows, which the table then owns.
+  void insert_all(int table, const std::vector<KeyedRow>& rows) {
+    const RcuScope reading;
+    tree(table).insert_all(rows);
+  }
+
   // Leaves no tombstone.
   void erase(int table, std::string_view key) {
     with_row(table, key, [&](StoredRow* stored) {

@@ -6,7 +6,9 @@
 #include <mako.hh>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "leaf.h"
 #include "node_pool.h"
 #include "rcu.h"
 #include "versions.h"
@@ -58,15 +60,25 @@ class Tree {
     }
   }
 
-  // These two change the tree at once. The caller keeps other threads from inserting or erasing
+  // These three change the tree at once. The caller keeps other threads from inserting or erasing
   // the same key.
 
-  void insert(std::string_view key, StoredRow* row) const {
+  // Returns the leaf that has taken the key.
+  Leaf& insert(std::string_view key, StoredRow* row) const {
     NodePool::prepare_insert(key.size());
     Internals::LockingCursor cursor(table(), text_of(key));
     cursor.find_insert(thread());
     cursor.value() = row;
     cursor.finish(1, thread());
+    return *cursor.node();
+  }
+
+  // Ascending keys at the end of the table take only one search for each leaf.
+  void insert_all(const std::vector<KeyedRow>& rows) const {
+    const KeyedRow* const end = rows.data() + rows.size();
+    for (const KeyedRow* next = rows.data(); next != end;) {
+      next = append_to_leaf(insert(next->key, next->row), next, end);
+    }
   }
 
   // The row must exist. Masstree frees it later, but not its versions.

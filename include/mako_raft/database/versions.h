@@ -143,19 +143,28 @@ inline void free_versions(StoredRow& row) {
   version.free(row);
 }
 
-inline StoredRow* make_row(std::string_view value, uint64_t timestamp) {
-  static thread_local std::string bytes;
-  bytes.resize(Version::size_of(value));
-  Version(bytes.data(), bytes.size()).assign(value, timestamp);
-  return static_cast<StoredRow*>(StoredRow::make(bytes, /*word=*/0));
+// Mako releases rows and versions with free.
+inline void* allocate(size_t size) {
+  void* const block = std::malloc(size);
+  if (block == nullptr) throw std::bad_alloc();
+  return block;
+}
+
+inline StoredRow* make_row(std::string_view value, uint64_t timestamp,
+                           void* (*allocator)(size_t) = allocate) {
+  const auto size = static_cast<int>(Version::size_of(value));
+  auto* const row = static_cast<StoredRow*>(
+      StoredRow::make("", 0, StoredRow::size_for(size), /*word=*/0, allocator));
+  row->set_length(size);
+  Version(*row).assign(value, timestamp);
+  return row;
 }
 
 // Replaces all versions.
 inline void assign_row(StoredRow& row, std::string_view value, uint64_t timestamp) {
   const size_t size = Version::size_of(value);
   const bool fits = size <= static_cast<size_t>(row.capacity());
-  char* const bytes = fits ? Version::own_buffer(row) : static_cast<char*>(std::malloc(size));
-  if (bytes == nullptr) throw std::bad_alloc();
+  char* const bytes = fits ? Version::own_buffer(row) : static_cast<char*>(allocate(size));
   free_versions(row);
   const Version version(bytes, size);
   version.assign(value, timestamp);
