@@ -60,6 +60,9 @@ check_program "$work/found/foreign_c_abi"
 check_installed found
 echo "find_package: built, run, and installed with the library"
 
+"$here/mako_tree/run.sh" "$work/prefix" "$generator"
+echo "prepare-mako: MAKO_USE_RAFT selects the library"
+
 "$work/prefix/bin/mako-raft" --help >/dev/null
 for file in man/man1/mako-raft.1 bash-completion/completions/mako-raft zsh/site-functions/_mako-raft \
   fish/vendor_completions.d/mako-raft.fish; do

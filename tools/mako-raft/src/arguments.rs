@@ -7,6 +7,8 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use mako_raft::config::members::{parse_address, Address};
 use mako_raft::types::tls::{is_operator_name, OPERATOR_RULE};
 
+use crate::prepare_mako::Mode;
+
 /// Inspects and operates a mako-raft shard and the files of its replicas.
 #[derive(Parser)]
 #[command(name = "mako-raft", version, disable_help_subcommand = true, max_term_width = 100)]
@@ -86,6 +88,8 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "REPLICA")]
         words: Vec<String>,
     },
+    /// Edits Mako's source tree so that -DMAKO_USE_RAFT=ON builds it with this library
+    PrepareMako(PrepareMako),
     /// Prints the manual page or shell completions
     #[command(subcommand, hide = true)]
     Generate(Generate),
@@ -497,6 +501,38 @@ pub struct Certs {
     /// How long the certificates are valid; a new CA is valid for at least ten years
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=36_500))]
     pub days: u32,
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft prepare-mako path/to/mako\n\n\
+    By default it makes all edits for failover, including those of dbtest. It checks every place \
+    first, and changes nothing unless all fit. It can be repeated, and recognises edits that were \
+    made by hand. It neither fetches nor builds Mako. See docs/mako.md.\n\n\
+    Exit status: 0 the tree is as requested, or with --dry-run can be made so; 1 a place does not \
+    fit, or a file cannot be written.")]
+pub struct PrepareMako {
+    /// The root of Mako's source tree
+    #[arg(value_name = "DIR")]
+    pub directory: PathBuf,
+    /// Only links the library, and takes back any edits for failover that this command has made
+    #[arg(long, conflicts_with = "undo")]
+    replication_only: bool,
+    /// Takes back all edits that this command has made, and keeps your later changes
+    #[arg(long)]
+    undo: bool,
+    /// Prints the changes as a diff instead of making them
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+impl PrepareMako {
+    pub fn mode(&self) -> Mode {
+        match (self.undo, self.replication_only) {
+            (true, _) => Mode::Undo,
+            (false, true) => Mode::ReplicationOnly,
+            (false, false) => Mode::Failover,
+        }
+    }
 }
 
 #[derive(Subcommand)]

@@ -19,6 +19,7 @@ mod generate;
 mod log_files;
 mod member;
 mod operator;
+mod prepare_mako;
 mod replicas;
 mod reported;
 mod shard_source;
@@ -119,6 +120,10 @@ fn main() -> ExitCode {
         #[cfg(not(feature = "tls"))]
         Command::Certs(_) => Err("this build has no TLS (-DMAKO_RAFT_TLS=OFF)".to_owned().into()),
         Command::Convert { words } => convert::run(&words),
+        Command::PrepareMako(arguments) => {
+            prepare_mako::run(&arguments.directory, arguments.mode(), arguments.dry_run)
+                .map_err(Unfinished::Failed)
+        }
         Command::Generate(wish) => generate::run(&wish),
     };
     match done {

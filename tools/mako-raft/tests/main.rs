@@ -6,6 +6,7 @@ mod damage;
 mod moving;
 mod operator;
 mod page;
+mod prepare_mako;
 mod released_backup;
 mod remote;
 mod replicas;

@@ -54,7 +54,7 @@ const RESCUE: &[Row] = &[
     (Both, "status -f 0.yml", 3, "The shard accepts logs"),
 ];
 /// These contact no replica.
-const OFFLINE: [&str; 5] = ["restore", "log", "config", "certs", "convert"];
+const OFFLINE: [&str; 6] = ["restore", "log", "config", "certs", "convert", "prepare-mako"];
 
 fn run_table(scope: Scope, forwards: Forwards) {
     let shards = if scope == Cluster { 2 } else { 1 };

@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# run.sh PREFIX GENERATOR
+#
+# Prepares a model of Mako's build with the installation in PREFIX, and checks that MAKO_USE_RAFT selects.
+set -euo pipefail
+prefix=$1 generator=$2
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cp "$(dirname "$0")/CMakeLists.txt" "$work"
+cd "$work"
+mkdir -p src/mako
+echo 'int get_epoch() { return 0; }' >provider.cc
+echo 'int get_epoch(); int call() { return get_epoch(); }' >caller.cc
+echo 'int call(); int main() { return call(); }' >main.cc
+
+fail() {
+  echo "$*"
+  exit 1
+}
+
+links() {  # links PROGRAM LIBRARY NOT_THIS_LIBRARY
+  local needed
+  needed=$(readelf -d "build/$1" | grep NEEDED)
+  [[ $needed == *"$2"* && $needed != *"$3"* ]] || fail "$1 must link $2 and not $3: $needed"
+}
+
+"$prefix/bin/mako-raft" prepare-mako --replication-only .
+cmake -S . -B build -G "$generator" -DMAKO_USE_RAFT=ON -DCMAKE_PREFIX_PATH="$prefix"
+cmake --build build --target application
+[ ! -e build/libtxlog.so ] || fail "the application waited for txlog, which it does not link"
+cmake --build build
+links application libmako_raft libtxlog
+links deptran_server libtxlog libmako_raft
+
+cmake -B build -DMAKO_USE_RAFT=OFF -DCMAKE_DISABLE_FIND_PACKAGE_MakoRaft=ON
+cmake --build build
+links application libtxlog libmako_raft
+
+# The examples need Mako's headers, so they are only configured. The second call finds targets of their names.
+printf 'mako_raft_add_examples()\nmako_raft_add_examples()\n' >>CMakeLists.txt
+cmake -B build -DMAKO_USE_RAFT=ON -DCMAKE_DISABLE_FIND_PACKAGE_MakoRaft=OFF -DCMAKE_EXPORT_COMPILE_COMMANDS=ON
+commands=$(<build/compile_commands.json)
+for source in mako_bank.cc kv_server/main.cc kv_server/mako_store.cc; do
+  [[ $commands == *"share/mako-raft/examples/$source"* ]] || fail "no target compiles $source"
+done
+[[ $commands != *shard_store.cc* ]] || fail "the server on Mako has two stores"

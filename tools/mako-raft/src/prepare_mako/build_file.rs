@@ -1,0 +1,181 @@
+//! The edits of Mako's CMakeLists.txt. The functions that they call are in cmake/mako.cmake.
+
+use std::ops::Range;
+
+use super::cmake::{parse, Command, OPTION};
+use super::{text, Mode};
+
+pub const PATH: &str = "CMakeLists.txt";
+
+/// A line that lands inside a comment would otherwise be added for ever.
+const MAX_CHANGES: usize = 500;
+
+const HELPER: &str = "MakoRaft::helper";
+const LIBRARIES: &str = "${replication_libraries}";
+const SELECT: &str = "mako_raft_select_libraries";
+const EXAMPLES: &str = "mako_raft_add_examples";
+
+/// Returns the edited file, or everything that does not fit. `uses_library` says whether a source
+/// file of the tree includes our headers.
+pub fn prepare(
+    file: &str,
+    mode: Mode,
+    uses_library: &dyn Fn(&str) -> bool,
+) -> Result<String, Vec<String>> {
+    let mut file = file.to_owned();
+    // Each change moves the offsets, so the file is parsed again.
+    for _ in 0..MAX_CHANGES {
+        let commands = parse(&file).map_err(|misfit| vec![misfit])?;
+        let build = BuildFile::check(&file, &commands)?;
+        let changed = build
+            .select_libraries()
+            .or_else(|| build.accept_several_sources())
+            .or_else(|| build.find_package())
+            .or_else(|| build.guard_hand_edit(uses_library))
+            .or_else(|| build.add_examples(mode));
+        match changed {
+            Some(changed) => file = changed,
+            None => return Ok(file),
+        }
+    }
+    Err(vec!["an edit has no effect; move any `#[[` comment to lines of its own".to_owned()])
+}
+
+/// Each editing method returns the file with one more change, or `None` if its work is done.
+struct BuildFile<'a> {
+    file: &'a str,
+    commands: &'a [Command<'a>],
+    /// The definition of `add_apps`, beginning with its `function` command.
+    add_apps: &'a [Command<'a>],
+}
+
+impl<'a> BuildFile<'a> {
+    fn check(file: &'a str, commands: &'a [Command<'a>]) -> Result<Self, Vec<String>> {
+        let mut misfits = Vec::new();
+        if !commands.iter().any(|it| it.is("option", OPTION)) {
+            misfits.push(format!("it has no option `{OPTION}`"));
+        }
+        let Some(definition) = find_add_apps(commands) else {
+            misfits.push("expected one definition of the function `add_apps`".to_owned());
+            return Err(misfits);
+        };
+        let add_apps = &commands[definition.clone()];
+        let mut misfit = |command: &Command, problem: &str| {
+            let line = text::line_number(file, command.span.start);
+            misfits.push(format!("line {line}: {problem}"));
+        };
+        if !add_apps.iter().any(|it| it.name == "add_executable") {
+            misfit(&add_apps[0], "`add_apps` does not call `add_executable`");
+        }
+        if !add_apps.iter().any(|it| links_txlog(it) || it.has(HELPER) || it.has(LIBRARIES)) {
+            misfit(&add_apps[0], "`add_apps` links neither `txlog` nor `MakoRaft::helper`");
+        }
+        for (index, command) in commands.iter().enumerate() {
+            let is_replaced = |word: &str| word == HELPER && definition.contains(&index);
+            let mut words = command.arguments.iter().map(|(word, _)| word);
+            if !command.is_guarded && words.any(|it| it.contains("MakoRaft::") && !is_replaced(it))
+            {
+                misfit(command, "put this use of `MakoRaft::` inside `if(MAKO_USE_RAFT)`");
+            }
+        }
+        if misfits.is_empty() {
+            Ok(Self { file, commands, add_apps })
+        } else {
+            Err(misfits)
+        }
+    }
+
+    fn select_libraries(&self) -> Option<String> {
+        if !self.add_apps.iter().any(|it| it.name == SELECT) {
+            let call = guarded(&format!("{SELECT}(${{ARGV0}} replication_libraries)"));
+            let lines = format!("set(replication_libraries txlog)\n{call}");
+            let offset = text::next_line(self.file, self.add_apps[0].span.end);
+            return Some(text::insert_lines(self.file, offset, "  ", &lines));
+        }
+        if let Some(helper) = self.add_apps.iter().find_map(|it| it.find(HELPER)) {
+            return Some(text::replace(self.file, helper, LIBRARIES));
+        }
+        if !self.add_apps.iter().any(|it| it.has(LIBRARIES)) {
+            let txlog = self.add_apps.iter().find(|it| links_txlog(it))?.find("txlog")?;
+            return Some(text::replace(self.file, txlog, LIBRARIES));
+        }
+        // A program that links txlog depends on it anyway, and the others need not wait for it.
+        let surplus = self.add_apps.iter().find_map(|command| match &*command.name {
+            "add_dependencies" => command.find("txlog").or(command.find(LIBRARIES)),
+            _ if command.has(LIBRARIES) => command.find("txlog").or(command.find("rrr")),
+            _ => None,
+        })?;
+        Some(text::remove(self.file, surplus))
+    }
+
+    fn accept_several_sources(&self) -> Option<String> {
+        if self.add_apps.iter().any(|it| it.has("${ARGN}")) {
+            return None;
+        }
+        let end = self.add_apps.iter().find(|it| it.name == "add_executable")?.span.end - 1;
+        Some(text::replace(self.file, end..end, " ${ARGN}"))
+    }
+
+    fn find_package(&self) -> Option<String> {
+        let start = self.add_apps[0].span.start;
+        if self.commands.iter().any(|it| finds_package(it) && it.span.start < start) {
+            return None;
+        }
+        let lines = guarded("find_package(MakoRaft REQUIRED)");
+        Some(text::insert_lines(self.file, text::line_start(self.file, start), "", &lines))
+    }
+
+    /// Earlier manuals had users find the package and add their applications unconditionally.
+    fn guard_hand_edit(&self, uses_library: &dyn Fn(&str) -> bool) -> Option<String> {
+        let needs_library = |application: &&Command| {
+            let mut sources = application.arguments.iter().flat_map(|(list, _)| list.split(';'));
+            // A leading variable usually names the root of the tree.
+            application.first() == "mako_bank"
+                || sources.any(|it| uses_library(it.split_once("}/").map_or(it, |(_, path)| path)))
+        };
+        let applications = self.commands.iter().filter(|it| it.name == "add_apps");
+        let names: Vec<&str> = applications.filter(needs_library).map(Command::first).collect();
+        let configures_application = |command: &Command| {
+            let prefixes = ["add_", "target_", "set_target_"];
+            names.contains(&command.first())
+                && prefixes.iter().any(|it| command.name.starts_with(it))
+        };
+        let mut unguarded = self.commands.iter().filter(|it| !it.is_guarded);
+        let span = &unguarded.find(|it| finds_package(it) || configures_application(it))?.span;
+        let indentation = text::indentation(self.file, span.start);
+        let start = text::line_start(self.file, span.start);
+        let end = text::next_line(self.file, span.end);
+        let file = text::insert_lines(self.file, end, indentation, "endif()");
+        let file = text::replace(&file, start..start, "  ");
+        Some(text::insert_lines(&file, start, indentation, &format!("if({OPTION})")))
+    }
+
+    /// They come last, so that a target of the same name that the user has added takes precedence.
+    fn add_examples(&self, mode: Mode) -> Option<String> {
+        let is_needed =
+            mode == Mode::Failover && !self.commands.iter().any(|it| it.name == EXAMPLES);
+        let lines = guarded(&format!("{EXAMPLES}()"));
+        is_needed.then(|| text::insert_lines(self.file, self.file.len(), "", &lines))
+    }
+}
+
+fn find_add_apps(commands: &[Command]) -> Option<Range<usize>> {
+    let mut starts = (0..commands.len()).filter(|&it| commands[it].is("function", "add_apps"));
+    let start = starts.next().filter(|_| starts.next().is_none())?;
+    Some(start..start + commands[start..].iter().position(|it| it.name == "endfunction")?)
+}
+
+fn links_txlog(command: &Command) -> bool {
+    command.name == "target_link_libraries" && command.has("txlog")
+}
+
+fn finds_package(command: &Command) -> bool {
+    command.is("find_package", "MakoRaft")
+}
+
+/// The comments keep an undo from confusing these lines with a block of the user's beside them.
+fn guarded(command: &str) -> String {
+    format!(
+        "if({OPTION})  # mako-raft prepare-mako\n  {command}\nendif()  # mako-raft prepare-mako"
+    )
+}

@@ -1,0 +1,85 @@
+//! `mako-raft prepare-mako`: edits Mako's source tree for this library.
+//!
+//! Read `plan.rs` first. `edits.rs` lists the edits of C++, `place.rs` makes them, and
+//! `build_file.rs` makes those of the build. The module uses only the standard library.
+
+mod build_file;
+mod cmake;
+mod diff;
+mod edits;
+mod place;
+mod plan;
+mod record;
+#[cfg(test)]
+mod tests;
+mod text;
+mod tokens;
+mod tree;
+
+use std::path::Path;
+
+use edits::Sources;
+use plan::Plan;
+use tree::Tree;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Mode {
+    Failover,
+    ReplicationOnly,
+    Undo,
+}
+
+/// Returns the text for standard output, which in a dry run is only a diff.
+pub fn run(directory: &Path, mode: Mode, dry_run: bool) -> Result<String, String> {
+    run_with(edits::SOURCES, directory, mode, dry_run)
+}
+
+fn run_with(
+    sources: Sources,
+    directory: &Path,
+    mode: Mode,
+    dry_run: bool,
+) -> Result<String, String> {
+    let name = directory.display();
+    let tree = Tree::open(directory).map_err(|error| format!("cannot open {name}: {error}"))?;
+    if !directory.join("src/mako").is_dir() {
+        return Err(format!("{name} is not the root of Mako's source tree: it has no src/mako"));
+    }
+    let plan = Plan::new(&tree, sources, mode).map_err(|misfits| {
+        format!(
+            "Nothing was changed, because these places in {name} do not fit:\n  {}\n\
+             The command knows Mako's commits 1cb52c8f and b362dc08. See docs/mako-edits.md",
+            misfits.join("\n  ")
+        )
+    })?;
+    let mut output = String::new();
+    if dry_run {
+        for change in plan.changes() {
+            let [old, new] = [&change.old, &change.new].map(|it| it.as_deref().unwrap_or_default());
+            output += &diff::unified(&change.path, old, new);
+        }
+        return Ok(String::from_utf8_lossy(&text::encode(&output)).into_owned());
+    }
+    for change in plan.changes() {
+        output.extend(["Changed ", &change.path, "\n"]);
+    }
+    let state = match (mode, plan.changes().is_empty()) {
+        (Mode::Failover, false) => {
+            "is prepared for failover. Build it with -DMAKO_USE_RAFT=ON -DDISABLE_DISK=ON"
+        }
+        (Mode::Failover, true) => "is already prepared for failover",
+        (Mode::ReplicationOnly, false) => {
+            "is prepared for replication only. Build it with -DMAKO_USE_RAFT=ON"
+        }
+        (Mode::ReplicationOnly, true) => "is already prepared for replication only",
+        (Mode::Undo, false) => "no longer has the edits of this command",
+        (Mode::Undo, true) => "has no recorded edits to undo",
+    };
+    output += &format!("{name} {state}\n");
+    if plan.keeps_hand_edits() {
+        output += "Its earlier edits for failover remain, so dbtest still uses them. To check and \
+                   complete them, repeat without --replication-only\n";
+    }
+    plan.write(&tree)?;
+    Ok(output)
+}

@@ -1,0 +1,121 @@
+//! Trees that were edited as earlier manuals said, more or less.
+
+use super::super::tokens::fingerprint;
+use super::super::Mode::{Failover, ReplicationOnly};
+use super::super::{build_file, cmake};
+use super::{Model, BUILD, BUILD_FILE};
+
+const RECLAIM: &str = "if (reclaim) reclaim(e, header); else\n    lazyReclaim();";
+
+#[test]
+fn a_correct_edit_keeps_its_layout() {
+    let model = Model::edited_by_hand();
+    let braced = "if(reclaim) { // mine\n\treclaim( e,header );\n} else { lazyReclaim(); }";
+    model.replace("multiversion.hh", RECLAIM, braced);
+    model.replace("masstree_scan.hh", "helper.found();", "/* } */ {\nhelper.found();\n}");
+    model.replace("masstree_remove.hh", "] = 0", "]=nullptr");
+    model.replace("Transaction.cc", "* pending_batch", " *pending_batch");
+    assert!(!model.run(Failover).contains("src/mako"));
+}
+
+#[test]
+fn slips_are_repaired() {
+    for (name, old, new) in [
+        ("multiversion.hh", " else\n", "\n"),
+        ("multiversion.hh", RECLAIM, "lazyReclaim(); if (reclaim != NULL) { reclaim(e, header); }"),
+        ("masstree_remove.hh", "child->unlock();", "// child->unlock();"),
+        ("masstree_remove.hh", "child->unlock();\n  last();", "last(); child->unlock();"),
+        ("masstree_remove.hh", "in->unlock();", ""),
+        ("masstree_remove.hh", "if (!child->try_lock()) { in->unlock(); continue; }", ""),
+        ("masstree_get.hh", "if (a) {\n    n_->unlock();", "n_->unlock(); if (a) {"),
+        ("masstree_scan.hh", "if (!n_) ", ""),
+        ("kvthread.cc", "if (lb", "else if (lb"),
+        ("kvthread.cc", ">=", "<"),
+        ("common.h", " : 48", ""),
+    ] {
+        let model = Model::edited_by_hand();
+        let expected = fingerprint(&model.read(name));
+        model.replace(name, old, new);
+        let repaired = model.round_trip(Failover, name);
+        assert_eq!(fingerprint(&repaired), expected, "{repaired}");
+    }
+}
+
+#[test]
+fn other_differences_are_refused() {
+    for (name, old, new) in [
+        ("masstree_remove.hh", "!child", "child"),
+        ("masstree_remove.hh", "{ in->unlock(); continue; }", "in->unlock(); continue;"),
+        ("masstree_remove.hh", "child->unlock();", "in->unlock();"),
+        ("masstree_remove.hh", "child->unlock();", "\n#if 0\nchild->unlock();\n#endif"),
+        ("masstree_get.hh", "{\n  n_->unlock();", "{"),
+        ("nodeversion.hh", "x | P", "x & P"),
+        ("common.h", "48", "40"),
+        ("sync_util.hh", "int64_t", "int32_t"),
+        ("tpcc.cc", "31", "30"),
+        ("Transaction.cc", "pending_batch =", "if (a) pending_batch ="),
+        ("dbtest.cc", "return mako_raft", "mako_raft"),
+    ] {
+        let model = Model::edited_by_hand();
+        model.replace(name, old, new);
+        model.refuses(Failover, &[name]);
+    }
+}
+
+#[test]
+fn braces_count_if_they_change_the_meaning() {
+    assert_ne!(
+        fingerprint("if (a) { if (b) c; } else d;"),
+        fingerprint("if (a) if (b) c; else d;")
+    );
+    assert_ne!(fingerprint("a; { Lock b; } c;"), fingerprint("a; Lock b; c;"));
+}
+
+#[test]
+fn dbtest_gets_its_guards_in_either_mode() {
+    for mode in [Failover, ReplicationOnly] {
+        let model = Model::unedited();
+        model.replace("dbtest.cc", "int main", "# include \"mako_raft/dbtest.h\"\nint main");
+        let call = "  if (is_replicated) {\n    return mako_raft::run_dbtest();\n  }\n  first";
+        model.replace("dbtest.cc", "  first", call);
+        assert_eq!(model.round_trip(mode, "dbtest.cc"), Model::edited_by_hand().read("dbtest.cc"));
+        assert_eq!(model.run(mode).contains("edits for failover remain"), mode == ReplicationOnly);
+    }
+}
+
+#[test]
+fn the_build_file_gets_its_guards() {
+    for libraries in
+        ["rrr MakoRaft::helper", "\"MakoRaft::helper\" # )\n rrr", "txlog MakoRaft::helper"]
+    {
+        let model = Model::unedited();
+        model.write("mine.cc", "#include <mako_raft/worker.h>\n");
+        model.replace(BUILD, "m txlog", &format!("m {libraries}"));
+        model.replace(BUILD, "OFF)\n", "OFF)\nFIND_PACKAGE (MakoRaft 0.5\n  REQUIRED) # mine\n");
+        let applications = "add_apps(mako_bank /elsewhere.cc)\n#[[\nendif(\n]]\n\
+                            add_apps(mine ${ROOT}/mine.cc)\ntarget_link_libraries(mine z)";
+        model.write(BUILD, &(model.read(BUILD) + applications));
+        let file = model.round_trip(Failover, BUILD);
+        let commands = cmake::parse(&file).unwrap();
+        let guarded = commands.iter().filter(|it| it.is_guarded && it.name != "endif");
+        let guarded: Vec<_> = guarded.map(cmake::Command::first).collect();
+        assert_eq!(guarded, ["MakoRaft", "${ARGV0}", "mako_bank", "mine", "mine", ""], "{file}");
+        let link = commands.iter().find(|it| it.name == "target_link_libraries").unwrap();
+        let linked: Vec<_> = link.arguments.iter().map(|(word, _)| *word).collect();
+        assert_eq!(linked, ["${program}", "m", "${replication_libraries}"]);
+    }
+}
+
+#[test]
+fn a_build_file_that_cannot_select_is_refused() {
+    let in_else = "if(MAKO_USE_RAFT)\nelse()\nlink_libraries(MakoRaft::helper)\nendif()\nproject";
+    for (old, new, problem) in [
+        ("project(", &*format!("{in_else}("), "line 5: put this use"),
+        ("option(", "set(", "no option"),
+        ("endfunction()", "endfunction(", "complete command"),
+        ("program source)", "program source) #[[\n]]", "no effect"),
+    ] {
+        let misfits = build_file::prepare(&BUILD_FILE.replace(old, new), Failover, &|_| false);
+        assert!(misfits.unwrap_err().concat().contains(problem), "{problem}");
+    }
+}
