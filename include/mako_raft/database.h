@@ -2,7 +2,7 @@
 // transactions of a deposed leader, saves and loads snapshots, and answers `mako-raft check`. In a
 // cluster, its transactions can use the tables of the other shards.
 //
-// docs/mako.md has the edits that Mako needs, and examples/mako_bank.cc is a whole application. It
+// docs/mako.md says how to prepare Mako, and examples/mako_bank.cc is a whole application. It
 // needs C++17 and one of the trees of Mako that it names. mako_raft::detail is internal.
 #ifndef MAKO_RAFT_DATABASE_H
 #define MAKO_RAFT_DATABASE_H
