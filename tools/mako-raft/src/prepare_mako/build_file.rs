@@ -2,10 +2,14 @@
 
 use std::ops::Range;
 
+use super::applications::Applications;
 use super::cmake::{parse, Command, OPTION};
 use super::{text, Mode};
 
 pub const PATH: &str = "CMakeLists.txt";
+
+/// The comment on the blocks that the command adds.
+pub const MARK: &str = "# mako-raft prepare-mako";
 
 /// A line that lands inside a comment would otherwise be added for ever.
 const MAX_CHANGES: usize = 500;
@@ -26,19 +30,31 @@ pub fn prepare(
     // Each change moves the offsets, so the file is parsed again.
     for _ in 0..MAX_CHANGES {
         let commands = parse(&file).map_err(|misfit| vec![misfit])?;
-        let build = BuildFile::check(&file, &commands)?;
+        let applications = Applications::find(&commands, uses_library);
+        let build = BuildFile::check(&file, &commands, &applications)?;
         let changed = build
             .select_libraries()
             .or_else(|| build.accept_several_sources())
             .or_else(|| build.find_package())
-            .or_else(|| build.guard_hand_edit(uses_library))
-            .or_else(|| build.add_examples(mode));
+            .or_else(|| build.guard_hand_edit(&applications))
+            .or_else(|| {
+                if mode == Mode::Failover {
+                    build.add_examples()
+                } else {
+                    build.remove_examples()
+                }
+            });
         match changed {
             Some(changed) => file = changed,
             None => return Ok(file),
         }
     }
     Err(vec!["an edit has no effect; move any `#[[` comment to lines of its own".to_owned()])
+}
+
+/// Whether the file has any of the names that only this command adds.
+pub fn is_prepared(file: &str) -> bool {
+    [MARK, LIBRARIES, SELECT, EXAMPLES].iter().any(|it| file.contains(it))
 }
 
 /// Each editing method returns the file with one more change, or `None` if its work is done.
@@ -50,7 +66,11 @@ struct BuildFile<'a> {
 }
 
 impl<'a> BuildFile<'a> {
-    fn check(file: &'a str, commands: &'a [Command<'a>]) -> Result<Self, Vec<String>> {
+    fn check(
+        file: &'a str,
+        commands: &'a [Command<'a>],
+        applications: &Applications,
+    ) -> Result<Self, Vec<String>> {
         let mut misfits = Vec::new();
         if !commands.iter().any(|it| it.is("option", OPTION)) {
             misfits.push(format!("it has no option `{OPTION}`"));
@@ -76,6 +96,9 @@ impl<'a> BuildFile<'a> {
             if !command.is_guarded && words.any(|it| it.contains("MakoRaft::") && !is_replaced(it))
             {
                 misfit(command, "put this use of `MakoRaft::` inside `if(MAKO_USE_RAFT)`");
+            }
+            if let Some(name) = applications.shared_by(command).filter(|_| !command.is_guarded) {
+                misfit(command, &format!("put this use of `{name}` inside `if({OPTION})`"));
             }
         }
         if misfits.is_empty() {
@@ -126,22 +149,9 @@ impl<'a> BuildFile<'a> {
     }
 
     /// Earlier manuals had users find the package and add their applications unconditionally.
-    fn guard_hand_edit(&self, uses_library: &dyn Fn(&str) -> bool) -> Option<String> {
-        let needs_library = |application: &&Command| {
-            let mut sources = application.arguments.iter().flat_map(|(list, _)| list.split(';'));
-            // A leading variable usually names the root of the tree.
-            application.first() == "mako_bank"
-                || sources.any(|it| uses_library(it.split_once("}/").map_or(it, |(_, path)| path)))
-        };
-        let applications = self.commands.iter().filter(|it| it.name == "add_apps");
-        let names: Vec<&str> = applications.filter(needs_library).map(Command::first).collect();
-        let configures_application = |command: &Command| {
-            let prefixes = ["add_", "target_", "set_target_"];
-            names.contains(&command.first())
-                && prefixes.iter().any(|it| command.name.starts_with(it))
-        };
+    fn guard_hand_edit(&self, applications: &Applications) -> Option<String> {
         let mut unguarded = self.commands.iter().filter(|it| !it.is_guarded);
-        let span = &unguarded.find(|it| finds_package(it) || configures_application(it))?.span;
+        let span = &unguarded.find(|it| finds_package(it) || applications.own(it))?.span;
         let indentation = text::indentation(self.file, span.start);
         let start = text::line_start(self.file, span.start);
         let end = text::next_line(self.file, span.end);
@@ -151,11 +161,24 @@ impl<'a> BuildFile<'a> {
     }
 
     /// They come last, so that a target of the same name that the user has added takes precedence.
-    fn add_examples(&self, mode: Mode) -> Option<String> {
-        let is_needed =
-            mode == Mode::Failover && !self.commands.iter().any(|it| it.name == EXAMPLES);
+    fn add_examples(&self) -> Option<String> {
+        let is_needed = !self.commands.iter().any(|it| it.name == EXAMPLES);
         let lines = guarded(&format!("{EXAMPLES}()"));
         is_needed.then(|| text::insert_lines(self.file, self.file.len(), "", &lines))
+    }
+
+    /// The call is still there if the record for the undo was lost.
+    fn remove_examples(&self) -> Option<String> {
+        let is_block = |it: &&[Command]| {
+            it[0].is("if", OPTION) && it[1].name == EXAMPLES && it[2].name == "endif"
+        };
+        if let Some(block) = self.commands.windows(3).find(is_block) {
+            let start = text::line_start(self.file, block[0].span.start);
+            let end = text::next_line(self.file, block[2].span.end);
+            return Some(text::replace(self.file, start..end, ""));
+        }
+        let call = self.commands.iter().find(|it| it.name == EXAMPLES)?;
+        Some(text::remove(self.file, call.span.clone()))
     }
 }
 
@@ -175,7 +198,5 @@ fn finds_package(command: &Command) -> bool {
 
 /// The comments keep an undo from confusing these lines with a block of the user's beside them.
 fn guarded(command: &str) -> String {
-    format!(
-        "if({OPTION})  # mako-raft prepare-mako\n  {command}\nendif()  # mako-raft prepare-mako"
-    )
+    format!("if({OPTION})  {MARK}\n  {command}\nendif()  {MARK}")
 }

@@ -15,6 +15,8 @@ pub struct Command<'a> {
     pub span: Range<usize>,
     /// Whether it runs only if [`OPTION`] is on.
     pub is_guarded: bool,
+    /// The targets that an enclosing `if(TARGET name)` tests.
+    pub tested_targets: Vec<&'a str>,
 }
 
 impl Command<'_> {
@@ -37,8 +39,8 @@ impl Command<'_> {
 
 pub fn parse(file: &str) -> Result<Vec<Command<'_>>, String> {
     let mut commands = Vec::new();
-    // For each open `if`, whether its current branch needs the option.
-    let mut branches = Vec::new();
+    // For each open `if`, whether its current branch needs the option, and which target it needs.
+    let mut branches: Vec<(bool, Option<&str>)> = Vec::new();
     let mut words = words(file).into_iter();
     while let Some((name, name_span)) = words.next() {
         let invalid = || {
@@ -61,14 +63,18 @@ pub fn parse(file: &str) -> Result<Vec<Command<'_>>, String> {
             name: name.to_ascii_lowercase(),
             arguments,
             span: name_span.start..end,
-            is_guarded: branches.contains(&true),
+            is_guarded: branches.iter().any(|(needs_option, _)| *needs_option),
+            tested_targets: branches.iter().filter_map(|(_, target)| *target).collect(),
         };
         if matches!(&*command.name, "elseif" | "else" | "endif") {
             branches.pop();
         }
         if matches!(&*command.name, "if" | "elseif" | "else") {
-            let is_required = command.first() == OPTION && !command.has("OR");
-            branches.push(is_required && command.name != "else");
+            let requires = |word: &str| {
+                command.first() == word && !command.has("OR") && command.name != "else"
+            };
+            let target = command.arguments.get(1).filter(|_| requires("TARGET"));
+            branches.push((requires(OPTION), target.map(|(word, _)| *word)));
         }
         commands.push(command);
     }

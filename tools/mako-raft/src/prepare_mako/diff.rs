@@ -1,24 +1,47 @@
-//! Compares texts by line, to show changes and to take them back.
+//! Compares two sequences, and shows the changes to a text.
 
+use std::collections::HashSet;
+use std::hash::Hash;
 use std::ops::Range;
 
 const CONTEXT_LINES: usize = 3;
 
-/// Lines of the old text, and those that replace them.
-#[derive(PartialEq)]
-struct Hunk<'a> {
-    old: Range<usize>,
-    new: Vec<&'a str>,
+/// Items of the old sequence, and those of the new one that replace them.
+pub struct Hunk {
+    pub old: Range<usize>,
+    pub new: Range<usize>,
 }
 
-fn lines(text: &str) -> Vec<&str> {
+pub fn lines(text: &str) -> Vec<&str> {
     text.split_inclusive('\n').collect()
 }
 
-/// Myers's algorithm. `rounds[d][i]` is the furthest old line that `d` changes reach if `i` of
-/// them are insertions.
-fn hunks<'a>(old: &[&str], new: &[&'a str]) -> Vec<Hunk<'a>> {
-    // The old line after one more change, and whether that change is an insertion.
+pub fn hunks<T: Eq + Hash>(old: &[T], new: &[T]) -> Vec<Hunk> {
+    // The search is quadratic in the number of changes, so it gets only items that can match.
+    let (old_indexes, old_items) = shared(old, new);
+    let (new_indexes, new_items) = shared(new, old);
+    let pairs = matches(&old_items, &new_items);
+    let pairs = pairs.into_iter().map(|(x, y)| (old_indexes[x], new_indexes[y]));
+    let (mut hunks, mut next) = (Vec::new(), (0, 0));
+    for (x, y) in pairs.chain([(old.len(), new.len())]) {
+        if (x, y) != next {
+            hunks.push(Hunk { old: next.0..x, new: next.1..y });
+        }
+        next = (x + 1, y + 1);
+    }
+    hunks
+}
+
+/// The indexes and values of the items that also occur in `others`.
+fn shared<'a, T: Eq + Hash>(items: &'a [T], others: &[T]) -> (Vec<usize>, Vec<&'a T>) {
+    let others: HashSet<&T> = others.iter().collect();
+    items.iter().enumerate().filter(|(_, item)| others.contains(item)).unzip()
+}
+
+/// The old and new index of each unchanged item, by Myers's algorithm. `rounds[d][i]` is the
+/// furthest old index that `d` changes reach if `i` of them are insertions.
+fn matches<T: Eq>(old: &[T], new: &[T]) -> Vec<(usize, usize)> {
+    // The old index after one more change, and whether that change is an insertion.
     let step = |previous: &[usize], insertions: usize| {
         let by_insertion = insertions.checked_sub(1).map(|fewer| (previous[fewer], true));
         let by_deletion = previous.get(insertions).map(|line| (line + 1, false));
@@ -40,27 +63,22 @@ fn hunks<'a>(old: &[&str], new: &[&'a str]) -> Vec<Hunk<'a>> {
         }
         rounds.push(round);
     };
-    let mut hunks: Vec<Hunk> = Vec::new();
-    while let Some(previous) = rounds.pop() {
-        let (x, is_insertion) = step(&previous, insertions);
-        let adjacent = hunks.pop_if(|hunk| hunk.old.start == x);
-        let mut hunk = adjacent.unwrap_or(Hunk { old: x..x, new: Vec::new() });
-        if is_insertion {
-            insertions -= 1;
-            hunk.new.insert(0, new[x + 2 * insertions - rounds.len()]);
-        } else {
-            hunk.old.start -= 1;
-        }
-        hunks.push(hunk);
+    let (mut pairs, mut end) = (Vec::new(), old.len());
+    for (index, previous) in rounds.iter().enumerate().rev() {
+        let (start, is_insertion) = step(previous, insertions);
+        pairs.extend((start..end).rev().map(|x| (x, x + 2 * insertions - (index + 1))));
+        insertions -= usize::from(is_insertion);
+        end = previous[insertions];
     }
-    hunks.reverse();
-    hunks
+    pairs.extend((0..end).rev().map(|x| (x, x)));
+    pairs.reverse();
+    pairs
 }
 
 /// A unified diff, as `patch -p1` reads it.
 pub fn unified(path: &str, old: &str, new: &str) -> String {
-    let old = lines(old);
-    let hunks = hunks(&old, &lines(new));
+    let (old, new) = (lines(old), lines(new));
+    let hunks = hunks(&old, &new);
     let mut diff = format!("--- a/{path}\n+++ b/{path}\n");
     let (mut added, mut removed) = (0, 0);
     for group in hunks.chunk_by(|a, b| b.old.start - a.old.end <= 2 * CONTEXT_LINES) {
@@ -70,7 +88,7 @@ pub fn unified(path: &str, old: &str, new: &str) -> String {
         for hunk in group {
             push_lines(&mut body, " ", &old[next..hunk.old.start]);
             push_lines(&mut body, "-", &old[hunk.old.clone()]);
-            push_lines(&mut body, "+", &hunk.new);
+            push_lines(&mut body, "+", &new[hunk.new.clone()]);
             added += hunk.new.len();
             removed += hunk.old.len();
             next = hunk.old.end;
@@ -88,49 +106,4 @@ fn push_lines(diff: &mut String, sign: &str, lines: &[&str]) {
         let note = if line.ends_with('\n') { "" } else { "\n\\ No newline at end of file\n" };
         diff.extend([sign, line, note]);
     }
-}
-
-/// Whether `prepared` added lines to `original`, and `current` has none of them left.
-pub fn is_overwritten(original: &str, prepared: &str, current: &str) -> bool {
-    let base = lines(prepared);
-    let missing_in = |text| -> Vec<usize> {
-        hunks(&base, &lines(text)).into_iter().flat_map(|hunk| hunk.old).collect()
-    };
-    let (added, lost) = (missing_in(original), missing_in(current));
-    !added.is_empty() && added.iter().all(|line| lost.contains(line))
-}
-
-/// Takes the changes from `original` to `prepared` out of `current`, and keeps all later ones. If
-/// the two overlap, the error is the number of a line of `current` at the first such place.
-pub fn revert(original: &str, prepared: &str, current: &str) -> Result<String, usize> {
-    let base = lines(prepared);
-    let later = hunks(&base, &lines(current));
-    let reverting = hunks(&base, &lines(original));
-    let mut all: Vec<&Hunk> = later.iter().chain(&reverting).collect();
-    all.sort_by_key(|hunk| (hunk.old.start, hunk.old.end));
-    all.dedup();
-    let (mut merged, mut next) = (Vec::<&str>::new(), 0);
-    for hunk in all {
-        if hunk.old.start < next {
-            let above = later.iter().filter(|it| it.old.end < hunk.old.start);
-            return Err(
-                above.fold(hunk.old.start + 1, |line, it| line + it.new.len() - it.old.len())
-            );
-        }
-        merged.extend(base[next..hunk.old.start].iter().chain(&hunk.new));
-        next = hunk.old.end;
-    }
-    // Lines that the edits had moved must not return to a file that was restored by other means.
-    if is_overwritten(original, prepared, current) {
-        return Ok(current.to_owned());
-    }
-    let mut text = String::new();
-    for line in merged.iter().chain(&base[next..]) {
-        // The original's last line may have no ending, and need one now.
-        if !text.is_empty() && !text.ends_with('\n') {
-            text += if line.ends_with("\r\n") { "\r\n" } else { "\n" };
-        }
-        text += line;
-    }
-    Ok(text)
 }

@@ -3,7 +3,7 @@
 //! A fingerprint is that of the edited function or class. To support another version, review that
 //! code, make its edits by hand, and add the fingerprint that the command then reports.
 
-use super::place::Anchor::{self, After, Before};
+use super::place::Anchor::{self, After, AfterIncludes, Before};
 use super::place::Check::{AtMostOnce, Known, Once};
 use super::place::Edit::{self, Inline, Insert, Replace};
 use super::place::Place;
@@ -64,17 +64,11 @@ const WRAPPER_DEFINITIONS: &[Place] =
 const DBTEST: &[Place] = &[
     Place {
         scope: None,
-        edits: &[
-            Replace {
-                old: &["#include \"mako_raft/dbtest.h\""],
-                new: "#include <mako_raft/dbtest.h>",
-            },
-            Insert {
-                at: After("#include <mako.hh>"),
-                code: "#ifdef MAKO_USE_RAFT\n#include <mako_raft/dbtest.h>\n#endif",
-                variants: &["#include <mako_raft/dbtest.h>"],
-            },
-        ],
+        edits: &[Insert {
+            at: After("#include <mako.hh>"),
+            code: "#ifdef MAKO_USE_RAFT\n#include <mako_raft/dbtest.h>\n#endif",
+            variants: &["#include <mako_raft/dbtest.h>"],
+        }],
         check: Once("#include <mako_raft/dbtest.h>"),
     },
     Place {
@@ -85,6 +79,9 @@ const DBTEST: &[Place] = &[
                    if (is_replicated) return mako_raft::run_dbtest();\n\
                    #endif",
             variants: &[
+                "#ifdef MAKO_USE_RAFT\n\
+                 if (is_replicated) { return mako_raft::run_dbtest(); }\n\
+                 #endif",
                 "if (is_replicated) return mako_raft::run_dbtest();",
                 "if (is_replicated) { return mako_raft::run_dbtest(); }",
             ],
@@ -106,7 +103,7 @@ const PENDING_BATCH: &[Place] = &[
     Place {
         scope: None,
         edits: &[Insert {
-            at: After("#include \"benchmarks/benchmark_config.h\""),
+            at: AfterIncludes,
             code: "thread_local StringAllocator* pending_batch;",
             variants: &["thread_local StringAllocator* pending_batch = nullptr;"],
         }],

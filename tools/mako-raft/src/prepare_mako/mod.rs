@@ -3,6 +3,7 @@
 //! Read `plan.rs` first. `edits.rs` lists the edits of C++, `place.rs` makes them, and
 //! `build_file.rs` makes those of the build. The module uses only the standard library.
 
+mod applications;
 mod build_file;
 mod cmake;
 mod diff;
@@ -15,6 +16,7 @@ mod tests;
 mod text;
 mod tokens;
 mod tree;
+mod undo;
 
 use std::path::Path;
 
@@ -79,6 +81,17 @@ fn run_with(
     if plan.keeps_hand_edits() {
         output += "Its earlier edits for failover remain, so dbtest still uses them. To check and \
                    complete them, repeat without --replication-only\n";
+    }
+    if mode == Mode::Undo && !plan.had_record() {
+        output += &format!("It has no {}, so any edits of the sources remain\n", record::PATH);
+    }
+    if mode == Mode::Undo && !plan.recorded_paths().is_empty() {
+        output += &format!(
+            "Kept {} for earlier edits that are absent from these files. Remove it unless they \
+             can return, for example from a stash:\n  {}\n",
+            record::PATH,
+            plan.recorded_paths().join("\n  ")
+        );
     }
     plan.write(&tree)?;
     Ok(output)

@@ -40,6 +40,8 @@ pub enum Edit {
 pub enum Anchor {
     Before(&'static str),
     After(&'static str),
+    /// After all includes at the top of the file, whatever their order.
+    AfterIncludes,
 }
 
 impl Place {
@@ -58,8 +60,12 @@ impl Place {
                  fingerprint is {:016x})",
                 fingerprint(scope)
             ),
-            Check::Once(tokens) | Check::AtMostOnce(tokens) => {
-                format!("{subject} has no single place for `{tokens}`, or has it in another form")
+            Check::Once(_) | Check::AtMostOnce(_) => {
+                let edits: Vec<String> = self.edits.iter().map(Edit::describe).collect();
+                format!(
+                    "{subject} has no single place for {}, or has it in another form",
+                    edits.join(" and ")
+                )
             }
         })
     }
@@ -95,6 +101,21 @@ impl Check {
 }
 
 impl Edit {
+    fn describe(&self) -> String {
+        match self {
+            Self::Insert { at, code, .. } => {
+                let position = match at {
+                    Anchor::Before(tokens) => format!("before `{tokens}`"),
+                    Anchor::After(tokens) => format!("after `{tokens}`"),
+                    Anchor::AfterIncludes => "after the includes".to_owned(),
+                };
+                format!("`{}` {position}", code.replace('\n', "`, `"))
+            }
+            Self::Replace { old, new } => format!("`{new}` instead of `{}`", old[0]),
+            Self::Inline(name) => format!("`inline` before the definition of `{name}`"),
+        }
+    }
+
     /// The scope as it is, and then without each statement that could be this edit, made by hand.
     fn readings(&self, scope: &str) -> Vec<String> {
         let mut readings = vec![scope.to_owned()];
@@ -131,8 +152,12 @@ impl Edit {
 
 impl Anchor {
     fn insert(&self, scope: &str, tokens: &[Token], code: &str) -> Option<String> {
-        let (Self::Before(pattern) | Self::After(pattern)) = self;
-        let found = find_all(tokens, pattern).into_iter().next()?;
+        let found = match self {
+            Self::Before(pattern) | Self::After(pattern) => {
+                find_all(tokens, pattern).into_iter().next()?
+            }
+            Self::AfterIncludes => last_include(tokens).map(|index| index..index + 1)?,
+        };
         let copies = find_all(tokens, code);
         let (is_present, offset, neighbour) = if let Self::Before(_) = self {
             let index = statement_start(tokens, found.start);
@@ -157,4 +182,16 @@ impl Anchor {
 
 fn statement_start(tokens: &[Token], index: usize) -> usize {
     tokens[..index].iter().rposition(is_boundary).map_or(0, |boundary| boundary + 1)
+}
+
+/// The last include before the first brace, or the `#endif` that closes its conditions.
+fn last_include(tokens: &[Token]) -> Option<usize> {
+    let head = tokens.split(|it| it.spelling == "{").next()?;
+    let last = head.iter().rposition(|it| it.spelling.starts_with("#include"))?;
+    let mut depth = 0;
+    tokens.iter().enumerate().position(|(index, token)| {
+        depth += i32::from(token.spelling.starts_with("#if"));
+        depth -= i32::from(token.spelling == "#endif");
+        index >= last && depth == 0
+    })
 }

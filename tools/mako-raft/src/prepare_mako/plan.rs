@@ -8,7 +8,7 @@ use super::place::Place;
 use super::record::{self, Record, Versions};
 use super::tokens::tokenize;
 use super::tree::{Change, Tree};
-use super::{build_file, diff, Mode};
+use super::{build_file, text, undo, Mode};
 
 pub struct Plan {
     changes: Vec<Change>,
@@ -55,20 +55,25 @@ impl Plan {
         places: &[Place],
         mode: Mode,
     ) -> Result<(), Vec<String>> {
-        let recorded = self.old_record.get(path);
-        let is_needed = mode == Mode::Failover || path == build_file::PATH || recorded.is_some();
+        let mut entries = self.old_record.get(path).cloned().unwrap_or_default();
+        let is_needed = mode == Mode::Failover || path == build_file::PATH || !entries.is_empty();
         let current = match tree.read(path) {
             Ok(current) => current,
             Err(_) if !is_needed => return Ok(()),
             Err(error) => return Err(vec![format!("cannot read it: {error}")]),
         };
+        let applied = undo::find_applied(&entries, &current).map(|index| entries.remove(index));
+        let recorded = applied.as_ref();
+        // The other entries stay, because their edits can return, for example from a stash.
+        entries.dedup();
         // Failover only adds edits, so it works even if the earlier ones cannot be taken back.
         let start = match mode {
             Mode::Failover => current.clone(),
             Mode::ReplicationOnly | Mode::Undo => revert(recorded, &current).map_err(|line| {
                 vec![format!(
                     "line {line}: a later change overlaps an edit, and would be lost with it. Take \
-                     that change back, or move it to lines of its own"
+                     that change back, move it to lines of its own, or restore the file from \
+                     version control"
                 )]
             })?,
         };
@@ -76,7 +81,10 @@ impl Plan {
             source != DBTEST_FILE && tree.read(source).is_ok_and(|it| needs_library(&it))
         };
         let new = match mode {
-            Mode::Undo => start,
+            Mode::Undo => {
+                self.check_no_marks(&start, &current).map_err(|misfit| vec![misfit])?;
+                start
+            }
             _ if path == build_file::PATH => build_file::prepare(&start, mode, &uses_library)?,
             Mode::Failover => prepare_source(start, places)?,
             // These edits by hand need their guards in either mode.
@@ -90,12 +98,37 @@ impl Plan {
         };
         let versions = next_versions(recorded, &current, &new);
         if mode != Mode::Undo && versions.original != versions.prepared {
-            self.new_record.insert(path.to_owned(), versions);
+            entries.push(versions);
+        }
+        if !entries.is_empty() {
+            self.new_record.insert(path.to_owned(), entries);
         }
         if new != current {
             self.changes.push(Change { path: path.to_owned(), old: Some(current), new: Some(new) });
         }
         Ok(())
+    }
+
+    fn check_no_marks(&self, undone: &str, current: &str) -> Result<(), String> {
+        if !undone.contains(build_file::MARK) {
+            return Ok(());
+        }
+        let line = text::line_number(current, current.find(build_file::MARK).unwrap_or_default());
+        let problem = if self.had_record() { "does not cover them all" } else { "is missing" };
+        Err(format!(
+            "it has edits of this command from line {line} on, but {} {problem}. Restore that \
+             file, or restore the edited files from version control",
+            record::PATH
+        ))
+    }
+
+    pub fn had_record(&self) -> bool {
+        !self.old_record.is_empty()
+    }
+
+    /// The files that the record covers after this run.
+    pub fn recorded_paths(&self) -> Vec<&str> {
+        self.new_record.keys().map(String::as_str).collect()
     }
 
     pub fn changes(&self) -> &[Change] {
@@ -110,7 +143,11 @@ impl Plan {
     /// The record covers every edited file at every moment, in case the command is killed.
     pub fn write(self, tree: &Tree) -> Result<(), String> {
         let mut both = self.old_record.clone();
-        both.extend(self.new_record.clone());
+        for (path, new) in &self.new_record {
+            let entries = both.entry(path.clone()).or_default();
+            entries.retain(|it| !new.contains(it));
+            entries.extend_from_slice(new);
+        }
         let update = |old, new| Change {
             path: record::PATH.to_owned(),
             old: record::format(old),
@@ -125,17 +162,13 @@ impl Plan {
 }
 
 fn revert(recorded: Option<&Versions>, text: &str) -> Result<String, usize> {
-    recorded
-        .map_or_else(|| Ok(text.to_owned()), |it| diff::revert(&it.original, &it.prepared, text))
+    recorded.map_or_else(|| Ok(text.to_owned()), |it| undo::revert(it, text))
 }
 
 /// What to record for a file that goes from `current` to `new`.
 fn next_versions(recorded: Option<&Versions>, current: &str, new: &str) -> Versions {
     let from = |original| Versions { original, prepared: new.to_owned() };
-    // This is the case after a checkout, for example.
-    let is_stale =
-        |it: &Versions| new != current && diff::is_overwritten(&it.original, &it.prepared, current);
-    let Some(old) = recorded.filter(|it| !is_stale(it)) else { return from(current.to_owned()) };
+    let Some(old) = recorded else { return from(current.to_owned()) };
     // If the user has changed an edit, the old record lets an undo name that line.
     revert(recorded, current).or_else(|_| revert(recorded, new)).map_or_else(|_| old.clone(), from)
 }

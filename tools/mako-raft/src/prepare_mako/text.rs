@@ -24,6 +24,15 @@ pub fn next_line(text: &str, offset: usize) -> usize {
     text[offset..].find('\n').map_or(text.len(), |newline| offset + newline + 1)
 }
 
+/// The ending of the first line.
+pub fn line_ending(text: &str) -> &'static str {
+    if text[..next_line(text, 0)].ends_with("\r\n") {
+        "\r\n"
+    } else {
+        "\n"
+    }
+}
+
 pub fn indentation(text: &str, offset: usize) -> &str {
     let line = &text[line_start(text, offset)..];
     &line[..line.len() - line.trim_start_matches([' ', '\t']).len()]
@@ -35,7 +44,7 @@ pub fn replace(text: &str, range: Range<usize>, new: &str) -> String {
 
 /// Inserts whole lines. Those that begin with `#` are not indented.
 pub fn insert_lines(text: &str, offset: usize, indentation: &str, lines: &str) -> String {
-    let ending = if text[..next_line(text, 0)].ends_with("\r\n") { "\r\n" } else { "\n" };
+    let ending = line_ending(text);
     let mut new = String::from(if line_start(text, offset) == offset { "" } else { ending });
     for line in lines.lines() {
         new.extend([if line.starts_with('#') { "" } else { indentation }, line, ending]);

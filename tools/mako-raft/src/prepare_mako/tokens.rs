@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use super::cmake::OPTION;
+
 const OPERATORS: [&str; 15] =
     ["::", "->", "++", "--", "&&", "||", "==", "!=", "<=", ">=", "+=", "-=", "|=", "&=", "<<"];
 
@@ -39,7 +41,21 @@ pub fn tokenize(text: &str) -> Vec<Token<'_>> {
             }
         }
     }
+    for token in tokens.iter_mut().filter(|it| it.spelling.starts_with('#')) {
+        if let Some(spelling) = usual_spelling(&token.spelling) {
+            token.spelling = spelling.into();
+        }
+    }
     tokens
+}
+
+/// Makes the forms of an include equal, and those of our guard.
+fn usual_spelling(directive: &str) -> Option<String> {
+    if let Some(path) = directive.strip_prefix("#include\"") {
+        return Some(format!("#include<{}>", path.trim_end_matches('"')));
+    }
+    let condition = directive.strip_prefix("#if")?.trim_start_matches("defined");
+    (condition.trim_matches(['(', ')']) == OPTION).then(|| format!("#ifdef{OPTION}"))
 }
 
 fn lexeme_length(text: &str) -> usize {

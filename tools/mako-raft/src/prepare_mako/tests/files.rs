@@ -5,7 +5,7 @@ use std::os::unix::fs::{symlink, MetadataExt, PermissionsExt};
 
 use super::super::tree::{Change, Tree};
 use super::super::Mode::{Failover, ReplicationOnly, Undo};
-use super::super::{diff, record, run_with};
+use super::super::{diff, record, run_with, undo};
 use super::{sources, Model, BUILD, BUILD_FILE, PLACES};
 
 #[test]
@@ -93,8 +93,13 @@ fn an_interrupted_run_can_be_finished_or_undone() {
         model.run(Failover);
         model.write("kvthread.cc", &original.read("kvthread.cc"));
         for &mode in modes {
-            assert_eq!(model.run(mode).contains("kvthread.cc"), modes.len() == 2);
+            assert_eq!(
+                model.run(mode).contains("Changed src/mako/masstree/kvthread.cc"),
+                modes.len() == 2
+            );
         }
+        // The absent edit could also be in a stash, so its entry stays.
+        fs::remove_file(model.path(record::PATH)).unwrap();
         assert_eq!(model.contents(), original.contents());
     }
 }
@@ -171,8 +176,10 @@ fn the_difference_between_any_two_short_texts_can_be_reverted() {
     let texts: Vec<String> = (1..64).map(text).collect();
     for original in &texts {
         for prepared in &texts {
+            let versions =
+                record::Versions { original: original.clone(), prepared: prepared.clone() };
             for current in [prepared, original] {
-                assert_eq!(diff::revert(original, prepared, current).as_ref(), Ok(original));
+                assert_eq!(undo::revert(&versions, current).as_ref(), Ok(original));
             }
         }
     }

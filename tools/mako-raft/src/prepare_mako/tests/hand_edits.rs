@@ -119,3 +119,66 @@ fn a_build_file_that_cannot_select_is_refused() {
         assert!(misfits.unwrap_err().concat().contains(problem), "{problem}");
     }
 }
+
+#[test]
+fn uses_of_an_application_are_guarded_or_named() {
+    let prepare = |line: &str| {
+        let file = format!("{BUILD_FILE}add_apps(shop shop.cc)\n{line}\n");
+        build_file::prepare(&file, Failover, &|source| source == "shop.cc")
+    };
+    for line in [
+        "set_property(TARGET shop PROPERTY A b)",
+        "install(TARGETS shop DESTINATION bin)",
+        "add_dependencies(dbtest shop)",
+        "add_custom_command(TARGET shop POST_BUILD COMMAND strip $<TARGET_FILE:shop>)",
+    ] {
+        assert!(prepare(line).unwrap().contains(&format!("RAFT)\n  {line}\nendif()")), "{line}");
+    }
+    let misfit = format!("line {}: put this use of `shop`", BUILD_FILE.lines().count() + 2);
+    for line in [
+        "install(TARGETS shop dbtest)",
+        "set_target_properties(shop dbtest PROPERTIES A b)",
+        "add_dependencies(dbtest other shop)",
+        "add_test(NAME a COMMAND $<TARGET_FILE:shop>)",
+    ] {
+        assert!(prepare(line).unwrap_err()[0].starts_with(&misfit), "{line}");
+        let tested = format!("\nif(TARGET shop)\n{line}\nendif()");
+        assert!(prepare(&tested).unwrap().contains(&tested), "{line}");
+    }
+}
+
+#[test]
+fn a_refusal_gives_the_expected_code_and_its_place() {
+    let model = Model::unedited();
+    model.replace("dbtest.cc", "init_env", "start");
+    model.replace("Transaction.cc", "void", "StringAllocator* pending_batch;\nvoid");
+    model.replace("sync_util.hh", "int", "long");
+    let parts = [
+        "`if (is_replicated) return mako_raft::run_dbtest();`, `#endif` before `init_env`",
+        "`thread_local StringAllocator* pending_batch;` after the includes",
+        "`int64_t local_replica_id` instead of `int local_replica_id`",
+    ];
+    model.refuses(Failover, &parts);
+}
+
+#[test]
+fn other_forms_of_the_directives_are_accepted() {
+    let model = Model::edited_by_hand();
+    model.replace("dbtest.cc", "<mako.hh>", "\"mako.hh\"");
+    model.replace("dbtest.cc", "#ifdef MAKO_USE_RAFT", "#if defined(MAKO_USE_RAFT)");
+    assert_eq!(model.round_trip(Failover, "dbtest.cc"), model.read("dbtest.cc"));
+    let call = "return mako_raft::run_dbtest();";
+    model.replace("dbtest.cc", call, &format!("{{ {call} }}"));
+    assert_eq!(model.round_trip(Failover, "dbtest.cc").matches("#endif").count(), 2);
+}
+
+#[test]
+fn the_pending_batch_follows_all_includes() {
+    for includes in ["#include \"Transaction.hh\"\n", "#if A\n#include <a>\n#endif\n"] {
+        for model in [Model::unedited(), Model::edited_by_hand()] {
+            model.replace("Transaction.cc", "void", &format!("{includes}void"));
+            let file = model.round_trip(Failover, "Transaction.cc");
+            assert!(file.contains(&format!("{includes}thread_local")), "{file}");
+        }
+    }
+}

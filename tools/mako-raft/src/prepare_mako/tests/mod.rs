@@ -2,6 +2,7 @@
 
 mod files;
 mod hand_edits;
+mod later_changes;
 
 use std::collections::BTreeMap;
 use std::fs;
