@@ -85,7 +85,7 @@ def test_two_shards_reply_like_one_redis(cluster, redis, seed):
     def scan(*options):
         return [key for client in clients for key in client.scan(*options)]
 
-    compare_with_redis(clients[seed % 2], scan, redis, seed, least_pipelines=50)
+    compare_with_redis(clients[seed % 2], scan, redis, seed)
     cluster.insist("check")
 
 

@@ -23,7 +23,7 @@ def test_replies_agree_with_redis(shard, redis, seed):
     compare_with_redis(client, client.scan, redis, seed)
 
 
-def compare_with_redis(client, scan, redis, seed, least_pipelines=200):
+def compare_with_redis(client, scan, redis, seed):
     generator = Requests(seed)
     succeeded, failed = set(), set()
     skew = 0
@@ -48,7 +48,7 @@ def compare_with_redis(client, scan, redis, seed, least_pipelines=200):
             options = generator.scan_options()
             assert set(scan(*options)) == set(redis.scan(*options)), options
         untested = set(SIGNATURES) - (failed & succeeded) - {"NOSUCH"}
-        if number >= least_pipelines and not untested:
+        if number >= 200 and not untested:
             break
     assert not untested, "each command must both succeed and fail"
 
