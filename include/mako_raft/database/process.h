@@ -64,6 +64,16 @@ inline void take_place_in_cluster(BenchmarkConfig& settings) {
   settings.setShardIndex(cluster.shard());
 }
 
+// Each worker and each helper needs one of Mako's thread ids. `source` gave the number of workers.
+inline void check_thread_ids(BenchmarkConfig& settings, const std::string& source) {
+  const size_t workers_max = kLoaderThreadId / settings.getNshards();
+  if (settings.getNthreads() > workers_max) {
+    throw std::runtime_error(source + " is " + std::to_string(settings.getNthreads()) +
+                             ", but Mako has thread ids for at most " +
+                             std::to_string(workers_max) + " workers in each shard");
+  }
+}
+
 struct ReplicaFiles {
   std::string process;
   std::vector<std::string> files;
@@ -95,6 +105,7 @@ inline void set_up_library(BenchmarkConfig& settings, const ReplicaFiles& replic
   settings.setNthreads(mako_raft_partitions());
   settings.setNshards(cluster ? cluster.shards() : 1);
   take_place_in_cluster(settings);
+  check_thread_ids(settings, "the number of partitions in site.server");
 }
 
 // For an application that has filled in Mako's settings.
@@ -115,14 +126,7 @@ inline void set_up_library(BenchmarkConfig& settings) {
                              std::to_string(mako_raft_partitions()));
   }
   take_place_in_cluster(settings);
-
-  // Each worker and each helper needs one of Mako's thread ids.
-  const size_t workers_max = kLoaderThreadId / settings.getNshards();
-  if (settings.getNthreads() > workers_max) {
-    throw std::runtime_error("--num-threads is " + std::to_string(settings.getNthreads()) +
-                             ", but Mako has thread ids for at most " +
-                             std::to_string(workers_max) + " workers in each shard");
-  }
+  check_thread_ids(settings, "--num-threads");
 }
 
 // Sets up Mako's allocator. With several shards, Mako would also start to exchange watermarks.
