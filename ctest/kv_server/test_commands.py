@@ -95,13 +95,20 @@ def test_expired_keys_are_swept_without_a_read(shard):
         shard.command("snapshot", "-P", leader.name)
         return leader.status()["snapshot"]["stored"]["bytes"]
 
+    # Mako's snapshots grow by 16 bytes once the shard has recorded its tables, soon after its start.
+    # Only then does it purge a deleted key.
+    empty = snapshot_bytes()
+    assert client.pipeline(["SET", "k" * 900, 1], ["DEL", "k" * 900]) == ["OK", 1]
+    # On Mako a follower saves the snapshot. After a check, all have replayed the earlier writes.
+    shard.command("check")
+    wait_for("the purge", lambda: snapshot_bytes() < empty + 900)
+    shard.command("check")
     before = snapshot_bytes()
     client.pipeline(*(["SET", i, "x" * 100, "EX", 86_400] for i in range(3000)))
-    # On Mako a follower saves it, and may not have replayed the last writes.
-    wait_for("the keys", lambda: snapshot_bytes() > before + 300_000)
+    shard.command("check")
+    assert snapshot_bytes() > before + 300_000
     client.pipeline(*(["PEXPIRE", i, 50] for i in range(3000)))
-    # Mako may have recorded the name of its table since. One remaining key would add more.
-    wait_for("the sweep", lambda: snapshot_bytes() < before + 100)
+    wait_for("the sweep", lambda: snapshot_bytes() == before)
     shard.command("check")
 
 
