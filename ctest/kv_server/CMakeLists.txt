@@ -22,9 +22,11 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
             -P "${CMAKE_CURRENT_SOURCE_DIR}/plant.cmake"
     DEPENDS "${example}/shard_store.cc" plant.cmake
     VERBATIM)
-  add_executable(kv_stale_server stale_store.cc "$<FILTER:$<TARGET_OBJECTS:kv_server>,EXCLUDE,/shard_store[.]cc>")
-  target_link_libraries(kv_stale_server PRIVATE kv_commands MakoRaft::mako_raft PkgConfig::LIBEVENT Threads::Threads)
-  add_dependencies(kv_stale_server kv_server)
+  foreach(kind stale losing)
+    add_executable(kv_${kind}_server ${kind}_store.cc "$<FILTER:$<TARGET_OBJECTS:kv_server>,EXCLUDE,/shard_store[.]cc>")
+    target_link_libraries(kv_${kind}_server PRIVATE kv_commands MakoRaft::mako_raft PkgConfig::LIBEVENT Threads::Threads)
+    add_dependencies(kv_${kind}_server kv_server)
+  endforeach()
 
   add_executable(mako_kv_server "${example}/mako_store.cc" "${example}/mako_worker.cc"
     "$<FILTER:$<TARGET_OBJECTS:kv_server>,EXCLUDE,/shard_store[.]cc>")
@@ -47,6 +49,7 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
   list(APPEND environment
     "KV_MAKO_SERVER=$<TARGET_FILE:mako_kv_server>"
     "KV_STALE_SERVER=$<TARGET_FILE:kv_stale_server>"
+    "KV_LOSING_SERVER=$<TARGET_FILE:kv_losing_server>"
     "KV_FAST_CLOCK=$<TARGET_FILE:kv_fast_clock>"
     "KV_FAILING_SYNC=$<TARGET_FILE:failing_sync>"
     "KV_FUZZ_REPLAY=$<TARGET_FILE:kv_fuzz_replay>"

@@ -18,7 +18,7 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from fixture.client import Address, Client, Error, Reply, Request, is_unknown
+from fixture.client import Address, Client, Error, Reply, Request, is_refused, is_unknown
 from fixture.processes import TIMEOUT
 
 CLIENTS = 4
@@ -170,7 +170,7 @@ class Session:
             operation, count = self._outstanding.pop(0)
             *_, reply = [self._client.receive() for _ in range(count)]
             if isinstance(reply, Error):
-                operation.is_refused = reply.code in ("MOVED", "CLUSTERDOWN")
+                operation.is_refused = is_refused(reply)
                 assert operation.is_refused or is_unknown(reply), reply
                 failure = reply
             else:

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from fixture.client import Address, Client, Error, Reply, Request, is_unknown
+from fixture.client import Address, Client, Reply, Request, is_refused, is_unknown
 from fixture.cluster import SHARDS, key_in
 from fixture.processes import run
 
@@ -66,7 +66,7 @@ class Transaction:
         return [["MULTI"], ["MGET", *map(Key.name, self.keys)], *appends, ["EXEC"]]
 
     def complete(self, reply: Reply) -> None:
-        if reply in (Error("MOVED"), Error("CLUSTERDOWN")):
+        if is_refused(reply):
             self.outcome = "refused"
         elif not is_unknown(reply):
             self.outcome = time.monotonic_ns()

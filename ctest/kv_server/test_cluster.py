@@ -79,6 +79,22 @@ def test_a_plain_client_spans_the_shards(cluster):
     cluster.insist("check")
 
 
+def test_a_thousand_keys_are_read_from_the_other_shard(cluster):
+    client, owner = (it.connect() for it in cluster.leaders())
+    keys = [key_in(1, f"{number:x}") for number in range(1000)]
+    values = [b"%d" % number * 450 if number % 7 else None for number in range(1000)]
+    rows = [(key, value) for key, value in zip(keys, values, strict=True) if value]
+    assert owner.call("MSET", *(word for row in rows for word in row)) == "OK"
+    # The limit of operations is the same as in one shard.
+    assert client.call("EXISTS", *keys, *[keys[0]] * 7000) == len(rows)
+    assert client.call("EXISTS", *keys, *[keys[0]] * 7001) == Error("ERR")
+    # This one fails with requests in flight, whose replies must not reach the next one.
+    large = [key_in(1, f"large{number}") for number in range(300)]
+    owner.pipeline(*(["SET", key, bytes(30_000)] for key in large))
+    assert "prefetch at most" in client.call("MGET", *keys, *large).text
+    assert client.call("MGET", *keys) == values
+
+
 def test_two_shards_reply_like_one_redis(cluster, redis, seed):
     clients = [it.connect() for it in cluster.leaders()]
 

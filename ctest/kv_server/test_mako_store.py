@@ -5,9 +5,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
-from fixture.client import Error, is_unknown
+from fixture.client import Error, is_refused, is_unknown
 from fixture.cluster import key_in, two_shards
-from fixture.processes import run, wait_for
+from fixture.processes import private_host, run, wait_for
 from test_histories import check_history_through_faults
 
 
@@ -28,11 +28,34 @@ def call_leader(cluster, shard, *request):
     return wait_for("a reply", attempt)[0]
 
 
-def test_a_key_that_a_faster_shard_has_seen_expired_stays_so(stopped_cluster, program):
-    cluster = stopped_cluster
-    for replica in cluster.shards[1]:
+@pytest.fixture
+def skewed_cluster(stopped_cluster, program):
+    """The clocks of shard 1 are an hour ahead."""
+    for replica in stopped_cluster.shards[1]:
         replica.command[:0] = ["env", f"LD_PRELOAD={program('KV_FAST_CLOCK')}"]
-    cluster.create()
+    stopped_cluster.create()
+    return stopped_cluster
+
+
+def test_a_writer_sweeps_the_shard_that_it_writes_to(skewed_cluster):
+    def set_all(shard, keys):
+        requests = ["MULTI"], *(["SET", key, 1, "EX", 1800] for key in keys), ["EXEC"]
+        with closing(skewed_cluster.leader(shard).connect()) as client:
+            return client.pipeline(*requests)[-1] == ["OK"] * len(keys)
+
+    # These are overdue only for the writer, so their own shard does not remove them.
+    old = [key_in(0, number) for number in range(100)]
+    wait_for("the keys", lambda: set_all(0, old))
+
+    def write():
+        set_all(1, [key_in(0, "new")] * 100)
+        return call_leader(skewed_cluster, 0, "EXISTS", *old) < len(old)
+
+    wait_for("a sweep", write)
+
+
+def test_a_key_that_a_faster_shard_has_seen_expired_stays_so(skewed_cluster):
+    cluster = skewed_cluster
     absent = {"GET": None, "MGET": [None], "EXISTS": 0, "TTL": -2, "PERSIST": 0}
     for command, reply in absent.items():
         key = key_in(0, command)
@@ -82,6 +105,35 @@ def test_conflicting_workers_lose_no_increment(new_shard):
         counts = list(pool.map(increment, range(6)))
     assert all(it == sorted(it) for it in counts)
     assert sorted(count for it in counts for count in it) == [*range(1, 3601)]
+
+
+def test_a_transaction_that_keeps_losing_ends_its_pipeline(new_shard):
+    replica = new_shard(server="KV_LOSING_SERVER", start=False).replicas[0]
+    replica.start()
+    client = wait_for("the server", replica.connect)
+    assert client.pipeline(["INCR", "cccc"], ["INCR", "cccc"], ["INCR", "f" * 20]) == [1, 2, 3]
+    replies = client.pipeline(["INCR", "ccccc"], ["INCR", ""])
+    assert replies == [Error("ERR")] * 2 and all(map(is_refused, replies))
+    with pytest.raises(ConnectionError):
+        client.call("INCR", "")
+    assert replica.call("INCR", "") == 4
+
+
+def test_more_threads_than_mako_supports_are_refused(directory, program):
+    files = [directory / f"shard{shard}.yml" for shard in range(6)]
+    cluster = {"name": "kv", "shards": [*map(str, files)]}
+    (directory / "cluster.yml").write_text(json.dumps({"cluster": cluster}))
+    for file in files:
+        settings = {
+            "mode": {"cc": "none", "ab": "raft"},
+            "site": {"server": [[f"s{row}:{17000 + row}"] for row in range(77)]},
+            "process": {f"s{row}": "p0" for row in range(77)},
+            "host": {"p0": private_host()},
+            "raft": {"cluster": "cluster.yml", "shard_name": file.stem},
+        }
+        file.write_text(json.dumps(settings))
+    options = ["-f", files[0], "-P", "p0", "--bind", private_host(), "--port", 16379]
+    assert "77, but Mako has thread ids" in run(program("KV_MAKO_SERVER"), *options, status=1)
 
 
 def test_more_partitions_than_mako_supports_are_refused(new_shard, directory):

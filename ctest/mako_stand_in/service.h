@@ -140,11 +140,11 @@ inline void a_peek_passes_busy_rows(Database& database, Worker& worker, Table& t
   std::string seen;
   const uint64_t clock = mako_raft::detail::latest_timestamp();
   CHECK(worker.peek(table, "b", [&](std::string_view key, std::string_view value) {
-    seen.append(key).append(value);
+    seen.append(key).append(value) += ' ';
     return key != "y";
   }));
   // A timestamp would make an idle shard write to its Raft log.
-  CHECK(seen == "b1y1" && mako_raft::detail::latest_timestamp() == clock);
+  CHECK(seen == "b1 deleted locked new y1 " && mako_raft::detail::latest_timestamp() == clock);
 }
 
 // It ends with the shutdown.

@@ -53,7 +53,7 @@ void workers_wait_while_too_much_is_pending(Database& database, Worker& worker, 
         },
         "not become durable"));
     CHECK(rows == kMaxPendingBytes / value.size() && stand_in::stored_rows(table) == rows);
-    CHECK(!worker.receipt());
+    CHECK(!worker.receipt() && !worker.has_lost_conflict());
     const Clock::time_point deadline = soon();
     CHECK(database.wait_for_outcome(last, deadline) == Outcome::kPending);
     CHECK(Clock::now() >= deadline);
@@ -112,7 +112,8 @@ void conflicts_are_retried_with_pauses_until_the_deadline(Worker& worker) {
   const Clock::time_point deadline = Clock::now() + std::chrono::milliseconds(200);
   CHECK(
       throws<mako_raft::DeadlineExceeded>([&] { worker.execute(conflict_until(200), deadline); }));
-  CHECK(Clock::now() >= deadline && !worker.receipt());
+  CHECK(Clock::now() >= deadline && !worker.receipt() && worker.has_lost_conflict());
+  CHECK(worker.execute([&](Txn&) { CHECK(!worker.has_lost_conflict()); }));
 }
 
 void a_function_that_throws_has_a_receipt_for_its_reads(Database& database, Worker& worker,

@@ -1,5 +1,6 @@
 #include "commands.h"
 
+#include <algorithm>
 #include <charconv>
 
 #include "pattern.h"
@@ -41,6 +42,13 @@ int64_t positive_deadline_of(const std::string& name, const std::string& text, i
 
 std::string get(Keyspace& keys, const Request& request) { return reply_with(keys.get(request[1])); }
 
+bool set_needs_old(const Request& request) {
+  return std::any_of(request.begin() + 3, request.end(), [](const std::string& word) {
+    const std::string option = lowercase(word);
+    return option == "get" || option == "nx" || option == "xx" || option == "keepttl";
+  });
+}
+
 std::string set(Keyspace& keys, const Request& request) {
   std::string condition, expiry;
   const std::string* amount = nullptr;
@@ -64,8 +72,7 @@ std::string set(Keyspace& keys, const Request& request) {
     }
   }
   int64_t deadline = amount ? positive_deadline_of(expiry, *amount, keys.now()) : 0;
-  const bool needs_old = returns_old || !condition.empty() || expiry == "keepttl";
-  const std::optional<Entry> old = needs_old ? keys.get(request[1]) : std::nullopt;
+  const std::optional<Entry> old = set_needs_old(request) ? keys.get(request[1]) : std::nullopt;
   if (old && expiry == "keepttl") deadline = old->deadline;
   const bool is_allowed = condition != (old ? "nx" : "xx");
   if (is_allowed) keys.put(request[1], request[2], deadline);
@@ -299,6 +306,19 @@ std::string execute(const Transaction& transaction, Keyspace& keys) {
     }
   }
   return reply;
+}
+
+std::vector<std::string> keys_to_read(const Transaction& transaction) {
+  std::vector<std::string> keys;
+  for (const Request& request : transaction.requests) {
+    const Command* const command = find_command(request[0]);
+    if (!command || command->run == mset || command->run == setex) continue;
+    if (command->run == set && !set_needs_old(request)) continue;
+    const auto first = request.begin() + 1;
+    keys.insert(keys.end(), first,
+                command->last_key < 0 ? request.end() : first + command->last_key);
+  }
+  return keys;
 }
 
 bool has_writes(const std::vector<Transaction>& transactions) {

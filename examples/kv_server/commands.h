@@ -45,6 +45,8 @@ const Command* find_command(std::string_view name);
 
 // Returns the reply. A command's error is part of it, but an exceeded limit throws, as in Rows.
 std::string execute(const Transaction& transaction, Keyspace& keys);
+// The keys that `execute` reads if no command fails, apart from those of a scan.
+std::vector<std::string> keys_to_read(const Transaction& transaction);
 // Whether the transactions write anything but the removal of overdue keys.
 bool has_writes(const std::vector<Transaction>& transactions);
 // Answers PING and ECHO.

@@ -19,6 +19,8 @@ constexpr std::chrono::seconds kSendTimeout{10};
 constexpr std::chrono::seconds kLeaderTimeout{5};
 constexpr std::chrono::seconds kPasswordTimeout{60};
 constexpr std::chrono::seconds kLingerTimeout{1};
+// A transaction that never wins would keep a worker busy, even after its client has gone.
+constexpr int kMaxLostTurns = 5;
 
 std::string no_leader(const Transaction&) {
   return resp::error("CLUSTERDOWN no leader is known; see mako-raft status");
@@ -27,6 +29,10 @@ std::string no_leader(const Transaction&) {
 // A plain error, because clients repeat a request after MOVED or CLUSTERDOWN.
 std::string unknown_outcome(const Transaction&) {
   return resp::error("ERR outcome unknown: leadership was lost, and this may still take effect");
+}
+
+std::string lost_conflicts(const Transaction&) {
+  return resp::error("ERR not executed: this or an earlier request kept conflicting with others");
 }
 
 }  // namespace
@@ -145,6 +151,8 @@ void Connection::complete(const Outcome& outcome) {
   if (!std::exchange(is_executing_, false)) return;
   answer(outcome.replies);
   if (outcome.is_rest_unknown && has_writes(batch_)) refuse_batch(unknown_outcome);
+  lost_turns_ = outcome.has_lost_conflicts ? lost_turns_ + 1 : 0;
+  if (lost_turns_ == kMaxLostTurns) refuse_batch(lost_conflicts);
   advance();
 }
 

@@ -81,6 +81,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // CLUSTER SLOTS follows the batch.
   bool wants_slots_ = false;
   bool is_executing_ = false;
+  // The consecutive outcomes with has_lost_conflicts.
+  int lost_turns_ = 0;
   // The wait for a leader has timed out, so further requests do not wait until one is known.
   bool has_given_up_ = false;
   // A request was not executed, or may not have been. Nothing tells which later ones the client

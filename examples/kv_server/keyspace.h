@@ -38,6 +38,11 @@ class Keyspace {
   };
 
   // The layout of a row.
+  static bool fits(const std::string& key) { return key.size() <= Rows::kMaxKeyBytes - kPrefix; }
+  static std::string row_key(const std::string& key) {
+    if (!fits(key)) throw std::invalid_argument("a key can have at most 992 bytes");
+    return encode_number(hash_bytes(key), kPrefix) + key;
+  }
   static std::string first_row_at(uint64_t cursor) { return encode_number(cursor, kPrefix); }
   static uint64_t cursor_in(std::string_view stored_key) {
     return Reader(stored_key).number(kPrefix);
@@ -101,13 +106,6 @@ class Keyspace {
 
  private:
   static constexpr size_t kPrefix = 8;
-
-  static std::string row_key(const std::string& key) {
-    if (key.size() > Rows::kMaxKeyBytes - kPrefix) {
-      throw std::invalid_argument("a key can have at most 992 bytes");
-    }
-    return encode_number(hash_bytes(key), kPrefix) + key;
-  }
 
   std::optional<Entry> decode(const std::string& stored_key, std::string value) {
     count_read(stored_key.size() + value.size());

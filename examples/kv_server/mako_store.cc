@@ -93,7 +93,11 @@ class MakoStore : public Store {
   void execute(const std::vector<Transaction>& batch, Done done) override {
     jobs_.push([this, batch, done = std::move(done)](MakoWorker& worker) {
       std::vector<HeldReply> held = worker.execute(batch);
-      if (held.empty()) return loop_.post([done] { done({}); });
+      if (held.empty()) {
+        Outcome outcome;
+        outcome.has_lost_conflicts = worker.has_lost_conflict();
+        return loop_.post([done, outcome] { done(outcome); });
+      }
       // The earlier outcomes are final when the last one is.
       const mako_raft::Receipt last = held.back().receipt;
       database_->on_outcome(last, [this, held = std::move(held), done](mako_raft::Outcome) mutable {
@@ -108,7 +112,11 @@ class MakoStore : public Store {
     jobs_.push([this, cursors, done = std::move(done)](MakoWorker& worker) {
       std::vector<Swept> ranges;
       ranges.reserve(cursors.size());
-      for (const uint64_t cursor : cursors) ranges.push_back(worker.sweep(cursor));
+      for (const uint64_t cursor : cursors) {
+        const std::optional<Swept> swept = worker.sweep(cursor);
+        if (!swept) break;
+        ranges.push_back(*swept);
+      }
       loop_.post([done, ranges] { done(ranges); });
     });
   }

@@ -23,15 +23,26 @@ constexpr std::chrono::seconds kTurn{1};
 constexpr size_t kBatchReadBytes = 1 << 20;
 // Looking at four keys for each write keeps the overdue ones below a quarter of all.
 constexpr size_t kWritesPerSweep = Keyspace::kMaxScanKeys / 4;
-// It has always passed, so a sweep makes one attempt and never waits.
-constexpr mako_raft::Deadline kAtOnce;
 
 // A key's slot decides its shard. A scan covers only this one.
 class MakoRows : public Rows {
  public:
   MakoRows(Txn& txn, const std::vector<mako_raft::Table*>& tables) : txn_(txn), tables_(tables) {}
 
-  size_t expiring_writes() const { return expiring_writes_; }
+  // The shard of each write with a deadline.
+  std::vector<size_t> take_expiring_writes() { return std::move(expiring_writes_); }
+
+  // A round trip for each key would hold up the replies to all clients.
+  void prefetch(const Transaction& transaction) {
+    if (tables_.size() == 1) return;
+    std::vector<Txn::TableKey> rows;
+    for (const std::string& key : keys_to_read(transaction)) {
+      if (!Keyspace::fits(key)) continue;
+      const std::string stored = Keyspace::row_key(key);
+      rows.emplace_back(&table_of(stored), stored);
+    }
+    txn_.prefetch(rows);
+  }
 
   std::optional<std::string> get(const std::string& key) override {
     return txn_.get(table_of(key), key);
@@ -39,7 +50,7 @@ class MakoRows : public Rows {
 
   void put(const std::string& key, std::string value) override {
     txn_.put(table_of(key), key, value);
-    expiring_writes_ += Keyspace::deadline_in(value) != 0;
+    if (Keyspace::deadline_in(value) != 0) expiring_writes_.push_back(owner_of(key));
   }
 
   void remove(const std::string& key) override { txn_.remove(table_of(key), key); }
@@ -53,20 +64,21 @@ class MakoRows : public Rows {
   }
 
  private:
-  mako_raft::Table& table_of(const std::string& key) const {
-    if (tables_.size() == 1) return *tables_[0];
-    return *tables_[shard_of(slot_of(Keyspace::key_in(key)), tables_.size())];
+  size_t owner_of(const std::string& key) const {
+    return tables_.size() == 1 ? 0 : shard_of(slot_of(Keyspace::key_in(key)), tables_.size());
   }
+
+  mako_raft::Table& table_of(const std::string& key) const { return *tables_[owner_of(key)]; }
 
   Txn& txn_;
   const std::vector<mako_raft::Table*>& tables_;
-  size_t expiring_writes_ = 0;
+  std::vector<size_t> expiring_writes_;
 };
 
 }  // namespace
 
 MakoWorker::MakoWorker(mako_raft::Database& database, const std::vector<mako_raft::Table*>& tables)
-    : worker_(database), tables_(tables) {}
+    : worker_(database), tables_(tables), unswept_writes_(tables.size()) {}
 
 std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch) {
   const mako_raft::Deadline deadline = std::chrono::steady_clock::now() + kTurn;
@@ -75,13 +87,15 @@ std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch
   size_t batch_bytes = 0;
   for (const Transaction& transaction : batch) {
     std::string reply;
-    size_t bytes_read = 0, expiring_writes = 0;
+    size_t bytes_read = 0;
+    std::vector<size_t> expiring_writes;
     const auto attempt = [&](Txn& txn) {
       MakoRows rows(txn, tables_);
+      rows.prefetch(transaction);
       Keyspace keys(rows, wall_clock());
       reply = kv::execute(transaction, keys);
       bytes_read = keys.bytes_read();
-      expiring_writes = rows.expiring_writes();
+      expiring_writes = rows.take_expiring_writes();
     };
     try {
       receipt = worker_.execute_after(receipt, attempt, deadline);
@@ -95,7 +109,7 @@ std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch
     }
     if (!receipt) break;
     replies.push_back({*receipt, std::move(reply)});
-    unswept_writes_ += expiring_writes;
+    for (const size_t shard : expiring_writes) ++unswept_writes_[shard];
     batch_bytes += bytes_read;
     if (batch_bytes >= kBatchReadBytes || std::chrono::steady_clock::now() >= deadline) break;
   }
@@ -103,7 +117,7 @@ std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch
 }
 
 // One transaction for the whole range would lose to any busy key in it.
-Swept MakoWorker::sweep(uint64_t cursor) {
+std::optional<Swept> MakoWorker::sweep(uint64_t cursor) {
   const int64_t now = wall_clock();
   Swept swept;
   std::vector<std::string> overdue;
@@ -113,35 +127,59 @@ Swept MakoWorker::sweep(uint64_t cursor) {
       swept.cursor = Keyspace::cursor_in(key);
       return false;
     }
-    if (Keyspace::is_overdue(value, now)) overdue.emplace_back(Keyspace::key_in(key));
+    if (!value.empty() && Keyspace::is_overdue(value, now)) {
+      overdue.emplace_back(Keyspace::key_in(key));
+    }
     return true;
   };
-  try {
-    mako_raft::Table& table = *tables_[mako_raft::Database::shard()];
-    if (!worker_.peek(table, Keyspace::first_row_at(cursor), visit, kAtOnce)) return {cursor, 0};
-  } catch (const mako_raft::DeadlineExceeded&) {
-    return {cursor, 0};
+  mako_raft::Table& table = *tables_[mako_raft::Database::shard()];
+  if (!worker_.peek(table, Keyspace::first_row_at(cursor), visit)) return std::nullopt;
+  for (const std::string& key : overdue) {
+    bool is_gone = false;
+    const auto remove_if_overdue = [&](Txn& txn) {
+      MakoRows rows(txn, tables_);
+      // After a conflict, the other transaction replaces or removes the key, or a later sweep does.
+      is_gone = !worker_.has_lost_conflict() && !Keyspace(rows, now).get(key);
+    };
+    if (!worker_.execute(remove_if_overdue)) return std::nullopt;
+    swept.removed += is_gone;
   }
-  for (const std::string& key : overdue) swept.removed += remove_if_overdue(key);
   return swept;
 }
 
 void MakoWorker::sweep_for_writes() {
-  for (; unswept_writes_ >= kWritesPerSweep; unswept_writes_ -= kWritesPerSweep) sweep(random_());
+  for (size_t shard = 0; shard < tables_.size(); ++shard) {
+    size_t& writes = unswept_writes_[shard];
+    while (writes >= kWritesPerSweep) {
+      if (shard == mako_raft::Database::shard()) {
+        if (!sweep(random_())) return;
+        writes -= kWritesPerSweep;
+      } else {
+        const std::optional<size_t> removed = sweep_other_shard(*tables_[shard]);
+        if (!removed) return;
+        writes -= kWritesPerSweep;
+        // These sweeps take round trips, so they end early where little is overdue.
+        if (*removed < kWritesPerSweep) writes /= 2;
+      }
+    }
+  }
 }
 
-bool MakoWorker::remove_if_overdue(const std::string& key) {
-  bool is_gone = false;
-  const auto read = [&](Txn& txn) {
-    MakoRows rows(txn, tables_);
-    is_gone = !Keyspace(rows, wall_clock()).get(key);
+// Returns the number of removed keys. A range with a busy key is left to that shard's own sweeper.
+std::optional<size_t> MakoWorker::sweep_other_shard(mako_raft::Table& table) {
+  const std::string from = Keyspace::first_row_at(random_());
+  size_t removed = 0;
+  const auto remove_overdue = [&](Txn& txn) {
+    removed = 0;
+    if (worker_.has_lost_conflict()) return;
+    for (const Txn::Row& row : txn.scan(table, from, "", Keyspace::kMaxScanKeys)) {
+      if (!Keyspace::is_overdue(row.value, wall_clock())) continue;
+      txn.remove(table, row.key);
+      ++removed;
+    }
   };
-  try {
-    return worker_.execute(read, kAtOnce) && is_gone;
-  } catch (const mako_raft::DeadlineExceeded&) {
-    // Another transaction is replacing or removing the key, or a later sweep will.
-    return false;
-  }
+  if (!worker_.execute(remove_overdue)) return std::nullopt;
+  return removed;
 }
 
 }  // namespace kv

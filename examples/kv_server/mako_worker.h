@@ -4,6 +4,7 @@
 #include <mako_raft/worker.h>
 
 #include <cstdint>
+#include <optional>
 #include <random>
 #include <string>
 #include <vector>
@@ -26,18 +27,22 @@ class MakoWorker {
 
   // Executes the first transactions of the batch, in one leadership. The others have no effect.
   std::vector<HeldReply> execute(const std::vector<Transaction>& batch);
-  // See Store::sweep.
-  Swept sweep(uint64_t cursor);
-  // Sweeps in proportion to the expiring keys that it has written, so no load outruns their
-  // removal.
+  // Whether a conflict was why `execute` has returned no reply.
+  bool has_lost_conflict() const { return worker_.has_lost_conflict(); }
+  // See Store::sweep. It waits while too many logs are pending, and has no result if this replica
+  // does not execute.
+  std::optional<Swept> sweep(uint64_t cursor);
+  // Sweeps each shard in proportion to the expiring keys that it has written there, so no load
+  // outruns their removal.
   void sweep_for_writes();
 
  private:
-  bool remove_if_overdue(const std::string& key);
+  std::optional<size_t> sweep_other_shard(mako_raft::Table& table);
 
   mako_raft::Worker worker_;
   const std::vector<mako_raft::Table*>& tables_;
-  size_t unswept_writes_ = 0;
+  // By shard.
+  std::vector<size_t> unswept_writes_;
   std::mt19937_64 random_{std::random_device{}()};
 };
 

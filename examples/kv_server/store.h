@@ -44,6 +44,8 @@ struct Outcome {
   std::vector<std::string> replies;
   // If false, the others have certainly not taken effect, and may be passed to the store again.
   bool is_rest_unknown = false;
+  // There are no replies, because the first transaction has lost conflicts for about a second.
+  bool has_lost_conflicts = false;
 };
 
 class Store {

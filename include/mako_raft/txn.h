@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -30,6 +31,10 @@ class Txn {
   // items.
   static constexpr size_t kMaxOperations = 8'000;
   static constexpr size_t kMaxBytes = 4'000'000;
+  // For the values that `prefetch` keeps.
+  static constexpr size_t kMaxPrefetchedBytes = 8'000'000;
+
+  using TableKey = std::pair<Table*, std::string>;
 
   struct Row {
     std::string key;
@@ -37,14 +42,42 @@ class Txn {
   };
 
   std::optional<std::string> get(Table& table, const std::string& key) {
-    count(key, 0);
-    if (const auto own = writes_.find({&table, key}); own != writes_.end()) {
+    const TableKey row(&table, key);
+    const auto fetched = prefetched_.find(row);
+    if (fetched == prefetched_.end() || std::exchange(fetched->second.is_used, true)) count(key, 0);
+    if (const auto own = writes_.find(row); own != writes_.end()) {
       if (!own->second) return std::nullopt;
       return decode(*own->second);
     }
+    if (fetched != prefetched_.end()) return fetched->second.value;
     std::string value;
     if (!table.get(handle_, key, value)) return std::nullopt;
     return value;
+  }
+
+  // Reads the keys that lie in other shards, several hundred in one round trip, so that `get` needs
+  // none for them. Such a read and the first `get` of its key count as one operation.
+  void prefetch(const std::vector<TableKey>& keys) {
+    const std::set<TableKey> distinct(keys.begin(), keys.end());
+    std::vector<const TableKey*> rows;
+    std::vector<detail::Caller::Read> reads;
+    for (const TableKey& row : distinct) {
+      auto* const remote = dynamic_cast<detail::RemoteTable*>(row.first);
+      if (remote == nullptr || prefetched_.count(row) != 0 || writes_.count(row) != 0) continue;
+      count(row.second, 0);
+      rows.push_back(&row);
+      reads.push_back(remote->read_of(row.second));
+    }
+    if (reads.empty()) return;
+    auto next = rows.begin();
+    for (detail::Message& reply : detail::this_caller->read_all(reads, prefetch_room_)) {
+      if (reply.fields.size() > prefetch_room_) {
+        throw std::invalid_argument("a transaction can prefetch at most 8,000,000 bytes");
+      }
+      prefetch_room_ -= reply.fields.size();
+      Prefetched& fetched = prefetched_[**next++];
+      if (reply.kind == detail::Kind::kDone) fetched.value = std::move(reply.fields);
+    }
   }
 
   // Returns the first `limit` rows from the key `from` on and before the key `before`, in the order
@@ -82,7 +115,12 @@ class Txn {
   friend class Worker;
 
   // Values are encoded for Mako, and absent for a removal.
-  using Writes = std::map<std::pair<Table*, std::string>, std::optional<std::string>>;
+  using Writes = std::map<TableKey, std::optional<std::string>>;
+
+  struct Prefetched {
+    std::optional<std::string> value;
+    bool is_used = false;
+  };
 
   // Lays the transaction's own writes over the rows of a scan.
   class Merge : public detail::LimitedScan {
@@ -165,6 +203,8 @@ class Txn {
 
   void* const handle_;
   Writes writes_;
+  std::map<TableKey, Prefetched> prefetched_;
+  size_t prefetch_room_ = kMaxPrefetchedBytes;
   size_t operations_ = 0;
   size_t bytes_ = 0;
 };

@@ -43,6 +43,7 @@ class Worker {
   std::optional<Receipt> execute_after(std::optional<Receipt> previous, const Function& function,
                                        Deadline deadline = kNoDeadline) {
     receipt_.reset();
+    has_lost_conflict_ = false;
     for (detail::Backoff backoff; database_.try_enter(deadline); backoff.pause(deadline)) {
       if (previous && previous->leadership != database_.host().outcomes().leadership()) {
         Database::leave();
@@ -57,6 +58,8 @@ class Worker {
         database_.commit_txn(txn.handle_);
       } catch (const abstract_db::abstract_abort_exception&) {
         database_.abort_txn(txn.handle_);
+        has_lost_conflict_ =
+            detail::this_caller == nullptr || !detail::this_caller->has_met_unavailable_shard();
         continue;
       } catch (...) {
         database_.abort_txn(txn.handle_);
@@ -73,11 +76,17 @@ class Worker {
   // funds" rests on reads, so keep it from the client until this receipt is durable.
   std::optional<Receipt> receipt() const { return receipt_; }
 
+  // Whether the latest aborted attempt of the running or last `execute` has lost to another
+  // transaction. It is false if there was none, or if a shard was paused, full or unreachable.
+  bool has_lost_conflict() const { return has_lost_conflict_; }
+
   // Calls visit(key, value), with two std::string_view, for the rows of a table of this shard from
   // the key `from` on, until it returns false. Returns false if this replica is not executing.
   //
   // It never conflicts, so it suits background work that looks for rows and then checks each in a
-  // transaction. It skips locked rows, and what it sees need not be consistent or become durable.
+  // transaction. What it sees need not be consistent or become durable. A deleted or locked row has
+  // an empty value, so that `visit` can bound the work.
+  //
   // `visit` must not block or use this worker. The deadline applies as in `execute`.
   template <class Visit>
   bool peek(Table& table, const std::string& from, const Visit& visit,
@@ -116,6 +125,7 @@ class Worker {
   Database& database_;
   str_arena arena_;
   std::optional<Receipt> receipt_;
+  bool has_lost_conflict_ = false;
 };
 
 }  // namespace mako_raft

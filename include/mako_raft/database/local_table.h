@@ -97,7 +97,7 @@ class LocalTable : public mbta_ordered_index {
   void peek(const std::string& from, const Visit& visit) {
     tree_.scan(from, Direction::kAscending, [&](std::string_view key, StoredRow* row) {
       const Observation seen = Observation::of(*row);
-      return !seen.is_live() || visit(key, seen.newest.value());
+      return visit(key, seen.is_live() ? seen.newest.value() : std::string_view());
     });
   }
 

@@ -27,6 +27,11 @@ namespace mako_raft::detail {
 // rows in all shards, validates the reads, takes a timestamp above all their clocks, and installs.
 class Caller {
  public:
+  struct Read {
+    uint32_t shard;
+    Message request;
+  };
+
   Caller(Epoch& epoch, Schema& schema, uint32_t partition)
       : epoch_(epoch), schema_(schema), partition_(partition), peers_(epoch.cluster().shards()) {}
 
@@ -39,6 +44,7 @@ class Caller {
       for (Peer& peer : peers_) peer.connection.reset();
     }
     is_doomed_ = false;
+    has_met_unavailable_shard_ = false;
     written_bytes_ = 0;
     prepare_step_.add_to_transaction();
   }
@@ -56,6 +62,43 @@ class Caller {
     Message reply = send(shard, request) ? receive(shard) : Message{Kind::kRefused};
     if (reply.kind == Kind::kRefused) doom();
     return reply;
+  }
+
+  // Pipelines requests of the kind kGet, and fails like `read`. It sends no more of them once the
+  // values exceed `max_bytes`, and then returns only the first replies.
+  std::vector<Message> read_all(const std::vector<Read>& reads, size_t max_bytes) {
+    for (const Read& each : reads) {
+      require_connection(each.shard);
+      involve(each.shard);
+    }
+    std::vector<Message> replies;
+    size_t sent = 0;
+    size_t unanswered_bytes = 0;
+    size_t value_bytes = 0;
+    const auto has_more = [&] {
+      return sent < reads.size() && !is_doomed_ && value_bytes <= max_bytes;
+    };
+    // Even after a refusal it takes every reply, which a later call would mistake for its own.
+    while (has_more() || replies.size() < sent) {
+      if (!has_more() || unanswered_bytes >= kWindowBytes) {
+        const Read& oldest = reads[replies.size()];
+        const Message& reply = replies.emplace_back(receive(oldest.shard));
+        unanswered_bytes -= oldest.request.fields.size() + kFrameOverhead;
+        value_bytes += reply.fields.size();
+        is_doomed_ |= reply.kind == Kind::kRefused;
+      } else if (send(reads[sent].shard, reads[sent].request)) {
+        unanswered_bytes += reads[sent++].request.fields.size() + kFrameOverhead;
+      } else {
+        is_doomed_ = true;
+      }
+    }
+    if (is_doomed_) doom();
+    return replies;
+  }
+
+  // Whether a shard was paused, full or unreachable for the latest transaction.
+  bool has_met_unavailable_shard() const {
+    return has_met_unavailable_shard_ || !epoch_.is_running();
   }
 
   // The last write of a row counts, but an insert does not replace a value.
@@ -94,6 +137,11 @@ class Caller {
 
   // An upper bound of the bytes that a message needs for a write, or for its header.
   static constexpr size_t kWriteOverhead = 16;
+  // A helper stops reading while its replies are unread, so the unanswered requests must fit into
+  // the sockets' buffers. This is a quarter of Linux's default for the receiver alone.
+  static constexpr size_t kWindowBytes = size_t{32} << 10U;
+  // What the headers of a message, the channel and TLS add to the fields.
+  static constexpr size_t kFrameOverhead = 40;
 
   struct Peer {
     std::unique_ptr<Connection> connection;
@@ -172,8 +220,11 @@ class Caller {
   }
 
   Message receive(uint32_t shard) {
+    if (!peers_[shard].connection) return {Kind::kRefused};
     try {
-      return peers_[shard].connection->receive(Wait::kForAnswer);
+      Message reply = peers_[shard].connection->receive(Wait::kForAnswer);
+      has_met_unavailable_shard_ |= reply.kind == Kind::kRefused && !reply.fields.empty();
+      return reply;
     } catch (const std::runtime_error& error) {
       fail(shard, error);
       return {Kind::kRefused};
@@ -182,6 +233,7 @@ class Caller {
 
   // Before the first lock, a failure only aborts the transaction.
   void fail(uint32_t shard, const std::runtime_error& error) {
+    has_met_unavailable_shard_ = true;
     if (epoch_.is_running()) {
       warn("a call to shard " + std::to_string(shard) + " has failed: " + error.what());
     }
@@ -201,6 +253,7 @@ class Caller {
     peer.is_greeted = reply.kind == Kind::kDone;
     peer.can_scan = !reply.fields.empty();
     if (peer.is_greeted) return true;
+    has_met_unavailable_shard_ = true;
     // Only a channel stays open after a refusal.
     if (!epoch_.cluster().accepts_channels(shard)) peer.connection.reset();
     if (reply.kind == Kind::kTablesDiffer) throw TableMismatch(reply.fields);
@@ -254,6 +307,7 @@ class Caller {
   size_t written_bytes_ = 0;
   // A helper has dropped the reads so far, so they cannot be validated.
   bool is_doomed_ = false;
+  bool has_met_unavailable_shard_ = false;
   const CommitStep prepare_step_{[this] { return prepare(); }};
 };
 

@@ -73,6 +73,7 @@ class Helper {
   void handle(const Message& request) {
     if (request.kind == Kind::kAbort) return abort();
     owes_reply_ = true;
+    const char* reason = "it is paused or full";
     try {
       if (!gate_.admits() || !epoch_.cluster().is_running(connection_epoch_)) throw Conflict();
       if (!is_open_) {
@@ -83,10 +84,11 @@ class Helper {
         transaction_ = database_.new_txn(0, arena_, nullptr);
         locked_step_.add_to_transaction();
       }
+      reason = "";
       execute(request);
     } catch (const Conflict&) {
       abort();
-      if (owes_reply_) reply({Kind::kRefused});
+      if (owes_reply_) reply({Kind::kRefused, reason});
     } catch (const std::exception&) {
       // The rows that it has inserted must be gone before it counts as idle.
       abort();

@@ -38,7 +38,8 @@ enum class Kind : uint8_t {
   // The replies. That to a read has the value.
   kDone,
   kAbsent,
-  // The helper has aborted its part.
+  // The helper has aborted its part. It adds a reason unless that was a conflict. Up to version
+  // 0.5.0, helpers add none and workers ignore it.
   kRefused,
   // Version 0.4.0 ends the epoch on the later kinds, so they need a kCallVersion from the peer.
   // A table, a first key, an end key or an empty one, and a number of rows. The reply has the key

@@ -33,6 +33,11 @@ class RemoteTable : public mbta_ordered_index {
     return reply.kind == Kind::kDone;
   }
 
+  // For Caller::read_all. The key must be valid.
+  Caller::Read read_of(const std::string& key) {
+    return {shard_, request(Kind::kGet).add_text(key)};
+  }
+
   // As in Mako, it reads the middle row of the range, and aborts if there is none.
   void scanRemoteOne(void*, const std::string& from, const std::string& before,
                      std::string& value) override {
