@@ -37,21 +37,17 @@ def skewed_cluster(stopped_cluster, program):
     return stopped_cluster
 
 
-def test_a_writer_sweeps_the_shard_that_it_writes_to(skewed_cluster):
-    def set_all(shard, keys):
+def test_a_shard_sweeps_the_keys_that_another_has_written(skewed_cluster):
+    # These are overdue only for their own shard, so the reads below do not remove them.
+    keys = [key_in(1, number) for number in range(500)]
+
+    def set_all():
         requests = ["MULTI"], *(["SET", key, 1, "EX", 1800] for key in keys), ["EXEC"]
-        with closing(skewed_cluster.leader(shard).connect()) as client:
+        with closing(skewed_cluster.leader(0).connect()) as client:
             return client.pipeline(*requests)[-1] == ["OK"] * len(keys)
 
-    # These are overdue only for the writer, so their own shard does not remove them.
-    old = [key_in(0, number) for number in range(100)]
-    wait_for("the keys", lambda: set_all(0, old))
-
-    def write():
-        set_all(1, [key_in(0, "new")] * 100)
-        return call_leader(skewed_cluster, 0, "EXISTS", *old) < len(old)
-
-    wait_for("a sweep", write)
+    wait_for("the keys", set_all)
+    wait_for("the sweep", lambda: call_leader(skewed_cluster, 0, "EXISTS", *keys) == 0)
 
 
 def test_a_key_that_a_faster_shard_has_seen_expired_stays_so(skewed_cluster):
@@ -65,6 +61,10 @@ def test_a_key_that_a_faster_shard_has_seen_expired_stays_so(skewed_cluster):
         assert call_leader(cluster, 0, "GET", key) is None
 
 
+def count_undos(replica):
+    return replica.log.read_text().count("has undone its dropped transactions")
+
+
 def test_a_dropped_pipeline_is_repeated_or_redirected(stopped_cluster):
     cluster = stopped_cluster
     cluster.create()
@@ -73,6 +73,7 @@ def test_a_dropped_pipeline_is_repeated_or_redirected(stopped_cluster):
         key = key_in(0, attempt)
         leader, other = cluster.leaders()
         client = leader.connect()
+        undos = count_undos(leader)
         other.process.freeze()
         client.send(*[["INCR", key], ["GET", key]] * 300)
         wait_for("held logs", lambda it=leader: it.status()["watermark"]["held_logs"])
@@ -83,8 +84,7 @@ def test_a_dropped_pipeline_is_repeated_or_redirected(stopped_cluster):
                 replies.append(client.receive())
         except ConnectionError:
             assert isinstance(replies[-1], Error)
-        has_undone = "has undone its dropped transactions" in leader.log.read_text()
-        if has_undone and not any(map(is_unknown, replies)):
+        if count_undos(leader) > undos and not any(map(is_unknown, replies)):
             break
         cluster.heal()
     else:

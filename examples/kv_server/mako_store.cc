@@ -108,17 +108,18 @@ class MakoStore : public Store {
   }
 
   // No client learns of these removals, so nothing waits until they are durable.
+  // Each range is a job, so that all workers help if the other shards write many expiring keys.
   void sweep(const std::vector<uint64_t>& cursors, SweepDone done) override {
-    jobs_.push([this, cursors, done = std::move(done)](MakoWorker& worker) {
-      std::vector<Swept> ranges;
-      ranges.reserve(cursors.size());
-      for (const uint64_t cursor : cursors) {
-        const std::optional<Swept> swept = worker.sweep(cursor);
-        if (!swept) break;
-        ranges.push_back(*swept);
-      }
-      loop_.post([done, ranges] { done(ranges); });
-    });
+    const auto ranges = std::make_shared<std::vector<Swept>>(cursors.size());
+    const auto unfinished = std::make_shared<size_t>(cursors.size());
+    for (size_t i = 0; i < cursors.size(); ++i) {
+      jobs_.push([this, i, cursor = cursors[i], ranges, unfinished, done](MakoWorker& worker) {
+        (*ranges)[i] = worker.sweep(cursor).value_or(Swept{cursor, 0});
+        loop_.post([ranges, unfinished, done] {
+          if (--*unfinished == 0) done(*ranges);
+        });
+      });
+    }
   }
 
   void watch(std::function<void(Topology)> changed) override {

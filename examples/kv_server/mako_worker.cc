@@ -29,8 +29,8 @@ class MakoRows : public Rows {
  public:
   MakoRows(Txn& txn, const std::vector<mako_raft::Table*>& tables) : txn_(txn), tables_(tables) {}
 
-  // The shard of each write with a deadline.
-  std::vector<size_t> take_expiring_writes() { return std::move(expiring_writes_); }
+  // The writes with a deadline to this shard.
+  size_t expiring_writes() const { return expiring_writes_; }
 
   // A round trip for each key would hold up the replies to all clients.
   void prefetch(const Transaction& transaction) {
@@ -50,7 +50,8 @@ class MakoRows : public Rows {
 
   void put(const std::string& key, std::string value) override {
     txn_.put(table_of(key), key, value);
-    if (Keyspace::deadline_in(value) != 0) expiring_writes_.push_back(owner_of(key));
+    expiring_writes_ +=
+        Keyspace::deadline_in(value) != 0 && owner_of(key) == mako_raft::Database::shard();
   }
 
   void remove(const std::string& key) override { txn_.remove(table_of(key), key); }
@@ -72,13 +73,13 @@ class MakoRows : public Rows {
 
   Txn& txn_;
   const std::vector<mako_raft::Table*>& tables_;
-  std::vector<size_t> expiring_writes_;
+  size_t expiring_writes_ = 0;
 };
 
 }  // namespace
 
 MakoWorker::MakoWorker(mako_raft::Database& database, const std::vector<mako_raft::Table*>& tables)
-    : worker_(database), tables_(tables), unswept_writes_(tables.size()) {}
+    : worker_(database), tables_(tables) {}
 
 std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch) {
   const mako_raft::Deadline deadline = std::chrono::steady_clock::now() + kTurn;
@@ -88,14 +89,14 @@ std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch
   for (const Transaction& transaction : batch) {
     std::string reply;
     size_t bytes_read = 0;
-    std::vector<size_t> expiring_writes;
+    size_t expiring_writes = 0;
     const auto attempt = [&](Txn& txn) {
       MakoRows rows(txn, tables_);
       rows.prefetch(transaction);
       Keyspace keys(rows, wall_clock());
       reply = kv::execute(transaction, keys);
       bytes_read = keys.bytes_read();
-      expiring_writes = rows.take_expiring_writes();
+      expiring_writes = rows.expiring_writes();
     };
     try {
       receipt = worker_.execute_after(receipt, attempt, deadline);
@@ -109,7 +110,7 @@ std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch
     }
     if (!receipt) break;
     replies.push_back({*receipt, std::move(reply)});
-    for (const size_t shard : expiring_writes) ++unswept_writes_[shard];
+    unswept_writes_ += expiring_writes;
     batch_bytes += bytes_read;
     if (batch_bytes >= kBatchReadBytes || std::chrono::steady_clock::now() >= deadline) break;
   }
@@ -148,38 +149,7 @@ std::optional<Swept> MakoWorker::sweep(uint64_t cursor) {
 }
 
 void MakoWorker::sweep_for_writes() {
-  for (size_t shard = 0; shard < tables_.size(); ++shard) {
-    size_t& writes = unswept_writes_[shard];
-    while (writes >= kWritesPerSweep) {
-      if (shard == mako_raft::Database::shard()) {
-        if (!sweep(random_())) return;
-        writes -= kWritesPerSweep;
-      } else {
-        const std::optional<size_t> removed = sweep_other_shard(*tables_[shard]);
-        if (!removed) return;
-        writes -= kWritesPerSweep;
-        // These sweeps take round trips, so they end early where little is overdue.
-        if (*removed < kWritesPerSweep) writes /= 2;
-      }
-    }
-  }
-}
-
-// Returns the number of removed keys. A range with a busy key is left to that shard's own sweeper.
-std::optional<size_t> MakoWorker::sweep_other_shard(mako_raft::Table& table) {
-  const std::string from = Keyspace::first_row_at(random_());
-  size_t removed = 0;
-  const auto remove_overdue = [&](Txn& txn) {
-    removed = 0;
-    if (worker_.has_lost_conflict()) return;
-    for (const Txn::Row& row : txn.scan(table, from, "", Keyspace::kMaxScanKeys)) {
-      if (!Keyspace::is_overdue(row.value, wall_clock())) continue;
-      txn.remove(table, row.key);
-      ++removed;
-    }
-  };
-  if (!worker_.execute(remove_overdue)) return std::nullopt;
-  return removed;
+  while (unswept_writes_ >= kWritesPerSweep && sweep(random_())) unswept_writes_ -= kWritesPerSweep;
 }
 
 }  // namespace kv

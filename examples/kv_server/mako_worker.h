@@ -32,17 +32,14 @@ class MakoWorker {
   // See Store::sweep. It waits while too many logs are pending, and has no result if this replica
   // does not execute.
   std::optional<Swept> sweep(uint64_t cursor);
-  // Sweeps each shard in proportion to the expiring keys that it has written there, so no load
-  // outruns their removal.
+  // Sweeps this shard in proportion to the expiring keys that it has written here. Other shards
+  // sweep for themselves, because a remote scan would hold up all replies for its round trips.
   void sweep_for_writes();
 
  private:
-  std::optional<size_t> sweep_other_shard(mako_raft::Table& table);
-
   mako_raft::Worker worker_;
   const std::vector<mako_raft::Table*>& tables_;
-  // By shard.
-  std::vector<size_t> unswept_writes_;
+  size_t unswept_writes_ = 0;
   std::mt19937_64 random_{std::random_device{}()};
 };
 

@@ -231,8 +231,6 @@ fn run_and_restart_bank(program: &str) {
     }
 }
 
-/// The stand-in aborts if Mako would start its own RPCs or its exchange of watermarks, or wait for
-/// the files of other shards. Each transaction reads two tables of the other shard.
 fn dbtest_names_an_error_inside_a_stand_in() {
     let mut shard = Terminals::create();
     shard.configure(1, 2);
@@ -257,6 +255,8 @@ fn dbtest_has_tables_for_24_warehouses_on_a_stand_in() {
     run_dbtest_on_two_shards(24);
 }
 
+/// The stand-in aborts if Mako would start its own RPCs or its exchange of watermarks, or wait for
+/// the files of other shards. Each transaction reads two tables of the other shard.
 fn run_dbtest_on_two_shards(partitions: usize) {
     let mut shards = create_cluster::<2>(1);
     for (number, shard) in (0..).zip(&shards) {
