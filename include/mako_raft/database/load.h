@@ -2,8 +2,6 @@
 #ifndef MAKO_RAFT_DATABASE_LOAD_H
 #define MAKO_RAFT_DATABASE_LOAD_H
 
-#include <sys/mman.h>
-
 #include <algorithm>
 #include <condition_variable>
 #include <cstdint>
@@ -24,24 +22,6 @@
 #include "tables.h"
 
 namespace mako_raft::detail {
-
-// A load fills fresh memory in ascending order. An allocation at the start of a huge page asks for
-// it, which saves 511 page faults if nothing has touched it yet. Temporary buffers ask too, because
-// they alternate with the rows.
-inline void* prefer_huge_page(void* block, size_t size) {
-  constexpr size_t kHugePageBytes = size_t{2} << 20U;
-  // The page may begin with the unused end of a large block.
-  constexpr size_t kPaddingMax = size_t{64} << 10U;
-  static thread_local char* last_page = nullptr;
-  char* const end = static_cast<char*>(block) + size;
-  const size_t offset = reinterpret_cast<uintptr_t>(end) % kHugePageBytes;
-  if (offset != 0 && offset < size + kPaddingMax && end - offset != last_page) {
-    last_page = end - offset;
-    // It is only advice, so a failure does no harm.
-    madvise(last_page, kHugePageBytes, MADV_HUGEPAGE);
-  }
-  return block;
-}
 
 // Whole rows of a snapshot, which replace everything in a range of keys.
 struct RowBlock {
@@ -72,8 +52,6 @@ class BlockReader {
     for (; begins_with_row(left); ++count) last_key = take_row(left, is_wide_).key;
     block.number = blocks_++;
     block.row_count = count;
-    block.rows.reserve(all.size() - left.size());
-    prefer_huge_page(block.rows.data(), block.rows.capacity());
     block.rows = all.substr(0, all.size() - left.size());
     block.range = rest_;
     position_ += block.rows.size();
@@ -181,7 +159,6 @@ class BlockLoader {
     const int table = block_.range.table;
     TableCursor old(tables_, block_.range);
     tail_.reserve(block_.row_count);
-    prefer_huge_page(tail_.data(), tail_.capacity() * sizeof(KeyedRow));
     uint64_t newest = 0;
     for (std::string_view rest = block_.rows; !rest.empty();) {
       const RowView row = take_row(rest, is_wide);
@@ -191,8 +168,7 @@ class BlockLoader {
         tables_.erase(table, old.row().key);
       }
       if (old.at_end()) {
-        StoredRow* const stored = make_row(row.value, row.timestamp, allocate_row);
-        tail_.push_back({row.key, stored});
+        tail_.push_back({row.key, make_row(row.value, row.timestamp)});
       } else if (old.row().key != row.key) {
         tables_.insert(table, row);
       } else {
@@ -209,8 +185,6 @@ class BlockLoader {
   void insert_tail() { tables_.insert_all(block_.range.table, std::exchange(tail_, {})); }
 
  private:
-  static void* allocate_row(size_t size) { return prefer_huge_page(allocate(size), size); }
-
   Tables& tables_;
   const RowBlock block_;
   // Their keys point into the block.

@@ -150,11 +150,10 @@ inline void* allocate(size_t size) {
   return block;
 }
 
-inline StoredRow* make_row(std::string_view value, uint64_t timestamp,
-                           void* (*allocator)(size_t) = allocate) {
+inline StoredRow* make_row(std::string_view value, uint64_t timestamp) {
   const auto size = static_cast<int>(Version::size_of(value));
   auto* const row = static_cast<StoredRow*>(
-      StoredRow::make("", 0, StoredRow::size_for(size), /*word=*/0, allocator));
+      StoredRow::make("", 0, StoredRow::size_for(size), /*word=*/0, &allocate));
   row->set_length(size);
   Version(*row).assign(value, timestamp);
   return row;
