@@ -7,3 +7,4 @@ mod layers;
 mod manual;
 mod readme;
 mod scripts;
+mod tutorial;
