@@ -1,13 +1,13 @@
 """The scripts that start the server."""
 
-import os
+import functools
 import re
 import shlex
-import signal
 import socket
 from pathlib import Path
 
-from fixture.processes import Process, run, wait_for
+import pytest
+from fixture.processes import run
 
 SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
 
@@ -21,32 +21,55 @@ def are_free(first_port):
     return True
 
 
-def test_the_start_script_prints_commands_that_work(directory, program, monkeypatch):
+@pytest.fixture
+def port():
+    """The script uses 127.0.0.1. The kernel chooses no ports this high."""
+    for first_port in range(61_000, 65_530, 6):
+        with socket.socket(socket.AF_UNIX) as lock:
+            try:
+                lock.bind(f"\0mako-raft-test-port-{first_port}")
+            except OSError:
+                continue
+            if are_free(first_port):
+                yield first_port
+                return
+    pytest.fail("no ports are free")
+
+
+@pytest.fixture
+def script(directory, program, port, monkeypatch):
     program("redis-cli")
     monkeypatch.setenv("MAKO_RAFT_ELECTION_MS", "10000")
     monkeypatch.setenv("XDG_RUNTIME_DIR", str(directory))
-    # The script uses 127.0.0.1. Neither the kernel nor another test chooses ports this high.
-    port = next(filter(are_free, range(61_000 + os.getpid() % 600 * 6, 65_530, 6)))
     command = [SCRIPTS / "kv.sh", "--port", port, "--data", directory / "my data"]
-    command += ["--server", program("KV_SERVER")]
-    log = directory / "script.log"
-    script = Process(*command, log=log, stop=signal.SIGTERM)
-    try:
-        wait_for("the instructions", lambda: script.check_running() or "Ctrl-C" in log.read_text())
-        lines = re.findall(r"^  (\S.*)", log.read_text(), re.MULTILINE)
-        write, kill, read, status, _ = map(shlex.split, lines)
-        assert run(*write) == "OK\n"
-        assert "another run" in run(*command, status=1)
-        run(program("KV_MAKO_RAFT"), *status[1:], "--wait", 60)
-        os.kill(int(kill[-1]), signal.SIGKILL)
-        # Unlike a person, the test could ask before the follower has noticed.
-        slots = [*read[:-2], "cluster", "slots"]
-        dead_port = lines[-1].split()[-1]
-        wait_for("a new leader", lambda: run(*slots).split()[3] != dead_port)
-        assert run(*read) == "blue\n"
-    finally:
-        exit_status = script.stop()
-    assert exit_status == 0
+    programs = ["--server", program("KV_SERVER"), "--mako-raft", program("KV_MAKO_RAFT")]
+    yield functools.partial(run, *command, *programs)
+    run(*command, "stop")
+
+
+def test_the_start_script_prints_commands_that_work(script, port):
+    instructions = script("start")
+    lines = re.findall(r"^  (\S.*)", instructions, re.MULTILINE)
+    prompt, status, kill, stop = map(shlex.split, lines)
+    assert run(*prompt, "set", "colour", "blue") == "OK\n"
+    assert script("start") == instructions
+    run(*status, "--wait", 60)
+
+    killed, elected = re.findall(r"on port (\d+)", run(*kill))
+    assert f"leads on port {killed}" in instructions
+    # An open prompt has followed the redirect to the killed leader, and reconnects only there.
+    read = ["-p", killed, "get", "colour"]
+    assert run("redis-cli", *read).split()[-1] == f"127.0.0.1:{elected}"
+    assert run("redis-cli", "-c", *read) == "blue\n"
+
+    run(*stop)
+    assert are_free(port)
+    assert "is not running" in run(*kill, status=1)
+
+
+def test_a_failed_start_script_leaves_no_replica(script, port):
+    with socket.create_server(("127.0.0.1", port + 2)):
+        assert "Address already in use" in script("start", status=1)
     assert are_free(port)
 
 
