@@ -46,7 +46,7 @@ build_server() {
   if [ -x "$root_dir/build/debug/bin/mako-raft" ]; then
     configure_tests debug
   else
-    echo "Building without optimisation and TLS. The first build takes about two minutes on two cores."
+    echo "Building without optimisation and TLS. The first build takes about three minutes on two cores."
     configure_tests demo -DCMAKE_BUILD_TYPE=Debug -DMAKO_RAFT_CARGO_PROFILE=demo -DMAKO_RAFT_TLS=OFF
   fi
   build_targets kv_server
