@@ -82,4 +82,5 @@ def test_the_benchmark_beside_etcd_counts_its_writes(directory, program, monkeyp
     command = [SCRIPTS / "bench_etcd.sh", "--runs", 1, "--seconds", 0.2, "--directory", directory]
     output = run(*command, "--server", program("KV_SERVER"), "--mako-raft", program("KV_MAKO_RAFT"))
     assert len(re.findall(r"\| [\d,]+ \| [\d,]+ \| [\d.]+ \|", output)) == 3, output
+    assert len(re.findall(r"\| [\d.]+ us \| [\d.]+ us \|", output)) == 3, output
     assert list(directory.iterdir()) == []

@@ -37,6 +37,12 @@ class Load:
     depth: int
 
 
+@dataclass(frozen=True)
+class Result:
+    rate: float
+    leader_us_per_write: float
+
+
 LOADS = [
     Load("1 client", 1, 1),
     Load("64 clients", 64, 1),
@@ -51,9 +57,10 @@ class Etcd:
     def __init__(self, options: argparse.Namespace, directory: Path, cleanup: ExitStack) -> None:
         hosts = [private_host() for _ in range(3)]
         peers = {host: f"http://{host}:{self._PEER_PORT}" for host in hosts}
+        processes = {}
         for host, peer in peers.items():
             url = f"http://{host}:{self._CLIENT_PORT}"
-            process = Process(
+            process = processes[host] = Process(
                 options.etcd,
                 f"--name={host}",
                 f"--data-dir={directory / host}",
@@ -67,6 +74,7 @@ class Etcd:
             cleanup.callback(process.stop)
             cleanup.callback(process.check_running)
         self._leader = wait_for("etcd's leader", lambda: next(filter(self._leads, peers), None))
+        self.leader_process = processes[self._leader]
         # A PutRequest has the key in field 1 and the value in field 2. gRPC adds a header.
         put = b"\x0a%c%b\x12%c%b" % (len(KEY), KEY.encode(), len(VALUE), VALUE.encode())
         self._request = directory / "request"
@@ -102,6 +110,7 @@ class KvServer:
         cleanup.callback(shard.close)
         shard.start()
         self._leader = shard.leader()
+        self.leader_process = self._leader.process
         self._runs = 0
 
     def write(self, load: Load, count: int, timeout: float) -> float:
@@ -120,22 +129,25 @@ class KvServer:
             return len(client.scan("COUNT", 100))
 
 
-def measure(kind: type[Etcd | KvServer], options: argparse.Namespace) -> dict[Load, float]:
+def measure(kind: type[Etcd | KvServer], options: argparse.Namespace) -> dict[Load, Result]:
     """Runs all loads on a new cluster. A warm-up tells how many writes fill the time."""
-    rates = {}
+    results = {}
     with tempfile.TemporaryDirectory(dir=options.directory) as directory, ExitStack() as cleanup:
         system = kind(options, Path(directory).resolve(), cleanup)
         written = 0
         for load in LOADS:
             window = load.connections * load.depth
-            rates[load] = 1000.0
+            rate = 1000.0
             for seconds in options.seconds / 10, options.seconds / 4, options.seconds:
-                count = math.ceil(rates[load] * seconds / window) * window
-                rates[load] = system.write(load, count, TIMEOUT + 20 * seconds)
+                count = math.ceil(rate * seconds / window) * window
+                cpu_before = system.leader_process.cpu_seconds()
+                rate = system.write(load, count, TIMEOUT + 20 * seconds)
+                cpu = system.leader_process.cpu_seconds() - cpu_before
+                results[load] = Result(rate, cpu * 1e6 / count)
                 written += count
         if (stored := system.count_writes()) != written:
             raise RuntimeError(f"{kind.name} has stored {stored} writes instead of {written}")
-    return rates
+    return results
 
 
 def parse_options() -> argparse.Namespace:
@@ -164,17 +176,22 @@ def main() -> None:
     if file_system == "tmpfs":
         print("Warning: nothing on tmpfs is durable. Choose a disk with --directory.")
     kinds: list[type[Etcd | KvServer]] = [Etcd, KvServer]
-    rates = defaultdict(list)
+    rates, costs = defaultdict(list), defaultdict(list)
     for number in range(1, options.runs + 1):
         for kind in kinds if number % 2 else reversed(kinds):
-            for load, rate in measure(kind, options).items():
-                rates[kind, load].append(rate)
-                print(f"run {number}, {kind.name}, {load.name}: {rate:,.0f}/s", flush=True)
+            for load, result in measure(kind, options).items():
+                rates[kind, load].append(result.rate)
+                costs[kind, load].append(result.leader_us_per_write)
+                print(f"run {number}, {kind.name}, {load.name}: {result.rate:,.0f}/s", flush=True)
     print(f"\n| durable writes/s, median of {options.runs} | etcd | kv_server | ratio |")
     print("|---|---|---|---|")
     for load in LOADS:
         theirs, ours = (statistics.median(rates[kind, load]) for kind in kinds)
         print(f"| {load.name} | {theirs:,.0f} | {ours:,.0f} | {ours / theirs:.1f} |")
+    print("\n| the leader's CPU time per write | etcd | kv_server |\n|---|---|---|")
+    for load in LOADS:
+        theirs, ours = (statistics.median(costs[kind, load]) for kind in kinds)
+        print(f"| {load.name} | {theirs:.1f} us | {ours:.1f} us |")
 
 
 if __name__ == "__main__":
