@@ -27,7 +27,7 @@
 #   --data DIRECTORY      a directory on the disk to measure (target)
 #   --out DIRECTORY       saves the results and the tables there (docs, or target/wan with --library)
 # Cells of --wan (all by default):
-#   bare durable checkpoints bare-cpu production-cpu cold-start production production-half
+#   bare durable checkpoints bare-cpu production-cpu cold-start production production-half production-failover
 #   durable-small failover saturated-cold tls saturated-50 saturated-100 loss latency-full latency-growing
 #   latency-growing-half latency-light tls-latency near-far near-far-saturated elections-300 elections-loss tpcc-off
 #   tpcc-lz4 tpcc-zstd shared-path rate-limit reads snapshot

@@ -180,7 +180,7 @@ impl Endurance {
             x_scale: Scale::Linear,
             y_scale: Scale::Logarithmic,
             x_marks: Vec::new(),
-            event: None,
+            events: Vec::new(),
             lines: vec![
                 line("p50", |i| i.p50_us / 1e3),
                 line("p99", |i| i.p99_us / 1e3),
@@ -205,7 +205,7 @@ impl Endurance {
             x_scale: Scale::Linear,
             y_scale: Scale::Linear,
             x_marks: Vec::new(),
-            event: None,
+            events: Vec::new(),
             lines: vec![
                 of_process(0, "leader"),
                 of_process(1, "follower 1"),

@@ -25,11 +25,12 @@ use peers::Peers;
 use plots::Picture;
 
 pub use page::{Page, Section, FILE};
+pub use plot::{Line, Plot, Scale};
 pub use record::{Record, Setting};
 pub use results::{Failure, Results, Series, Spread};
 
 /// Pictures, and the files of the other parts, lie in this folder beside the report.
-const FOLDER: &str = "performance";
+pub const FOLDER: &str = "performance";
 
 /// Writes the report from what lies in `out`.
 ///

@@ -32,7 +32,7 @@ const FEW_MARKS_FROM_DECADES: f64 = 3.3;
 pub struct Line {
     /// In the legend.
     pub name: String,
-    /// (x, median, least, greatest), ascending in x.
+    /// (x, median, least, greatest), ascending in x. A median of NaN leaves a gap in the line.
     pub points: Vec<(f64, f64, f64, f64)>,
 }
 
@@ -67,8 +67,8 @@ pub struct Plot<'a> {
     pub x_marks: Vec<(f64, String)>,
     /// Of y.
     pub y_scale: Scale,
-    /// An upright line at this x.
-    pub event: Option<f64>,
+    /// A vertical line at each x, with its label.
+    pub events: Vec<(f64, String)>,
     /// What is drawn.
     pub lines: Vec<Line>,
 }
@@ -122,19 +122,27 @@ impl Plot<'_> {
             .y_desc(self.y_label())
             .draw()?;
         let upright = |at: f64, from: f64, to: f64| [(at, from), (at, to)];
-        if let Some(at) = self.event.map(x_at) {
-            let ends = upright(at, bottom, top).into_iter();
+        for ((at, name), row) in self.events.iter().zip(0..) {
+            let ends = upright(x_at(*at), bottom, top).into_iter();
             chart.draw_series([DashedPathElement::new(ends, 6, 4, GREY)])?;
+            let style =
+                ("sans-serif", 17).into_text_style(area).pos(Pos::new(HPos::Right, VPos::Top));
+            let label = Text::new(name.clone(), (-6, 4 + 20 * row), style);
+            chart.draw_series([EmptyElement::at((x_at(*at), top)) + label])?;
         }
         for (line, colour) in self.drawn() {
             let at = |p: &(f64, f64, f64, f64)| (x_at(p.0), y_at(p.1));
-            let corners: Vec<_> = line.points.iter().map(at).collect();
-            chart.draw_series([PathElement::new(corners, colour.stroke_width(2))])?;
+            for part in line.points.split(|p| p.1.is_nan()).filter(|part| !part.is_empty()) {
+                let corners: Vec<_> = part.iter().map(at).collect();
+                chart.draw_series([PathElement::new(corners, colour.stroke_width(2))])?;
+                if part.len() == 1 || line.points.len() <= MARKED_MAX {
+                    chart
+                        .draw_series(part.iter().map(|p| Circle::new(at(p), 4, colour.filled())))?;
+                }
+            }
             if line.points.len() > MARKED_MAX {
                 continue;
             }
-            chart
-                .draw_series(line.points.iter().map(|p| Circle::new(at(p), 4, colour.filled())))?;
             let spread = line.points.iter().filter(|p| p.2 < p.3);
             let bar = |p: &(f64, f64, f64, f64)| upright(x_at(p.0), y_at(p.2), y_at(p.3));
             chart.draw_series(spread.map(|p| PathElement::new(bar(p), colour)))?;
@@ -261,7 +269,7 @@ mod tests {
             x_scale: Scale::Linear,
             x_marks: Vec::new(),
             y_scale: Scale::Linear,
-            event: None,
+            events: Vec::new(),
             lines,
         }
     }
@@ -294,6 +302,15 @@ mod tests {
         assert!(plot.svg().ends_with("</svg>\n"));
         (plot.x_scale, plot.y_scale) = (Scale::Logarithmic, Scale::Logarithmic);
         assert!(plot.svg().contains("<circle"));
+    }
+
+    #[test]
+    fn a_missing_value_splits_its_line() {
+        let parts = |middle| {
+            let line = Line::of("one", [(0.0, 1.0), (1.0, middle), (2.0, 3.0)]);
+            plot(vec![line]).svg().matches("stroke-width=\"2\"").count()
+        };
+        assert_eq!([2.0, f64::NAN].map(parts), [1, 2]);
     }
 
     #[test]

@@ -70,7 +70,7 @@ fn latency(results: &Results) -> Option<Picture> {
         x_scale: Scale::Logarithmic,
         y_scale: Scale::Logarithmic,
         x_marks: size_marks(&SIZES),
-        event: None,
+        events: Vec::new(),
         lines: vec![
             line(results, "mako-raft p50", 1e-3, &cells(""), p50),
             line(results, "mako-raft p99", 1e-3, &cells(""), p99),
@@ -99,7 +99,7 @@ fn rates(results: &Results) -> Option<Picture> {
         x_scale: Scale::Logarithmic,
         y_scale: Scale::Logarithmic,
         x_marks: OUTSTANDING.map(|n| (n as f64, n.to_string())).to_vec(),
-        event: None,
+        events: Vec::new(),
         lines: vec![
             line(results, "100 B, Rust", 1e-3, &cells("", 100), rate),
             line(results, "1 KiB, Rust", 1e-3, &cells("", 1 << 10), rate),
@@ -121,7 +121,7 @@ fn bandwidths(results: &Results) -> Option<Picture> {
         x_scale: Scale::Logarithmic,
         y_scale: Scale::Linear,
         x_marks: size_marks(&SIZES[2..]),
-        event: None,
+        events: Vec::new(),
         lines: vec![
             line(results, "mako-raft", 1.0, &cells(""), bandwidth),
             line(results, "streaming baseline", 1.0, &cells("floor "), bandwidth),
@@ -144,7 +144,7 @@ fn partitions(results: &Results) -> Option<Picture> {
         x_scale: Scale::Logarithmic,
         y_scale: Scale::Linear,
         x_marks: PARTITIONS.map(|n| (f64::from(n), n.to_string())).to_vec(),
-        event: None,
+        events: Vec::new(),
         lines: vec![
             line(results, "1024 in total", 1e-6, &PARTITIONS.map(in_all), rate),
             line(results, "1024 per partition", 1e-6, &PARTITIONS.map(each), rate),
@@ -173,7 +173,7 @@ fn failovers(results: &Results) -> Option<Picture> {
             .filter(|n| n % 2 == 0 || *n < 0)
             .map(|n| (f64::from(n) * 100.0, (n * 100).to_string()))
             .collect(),
-        event: Some(0.0),
+        events: vec![(0.0, "kill -9".into())],
         lines: drawn.iter().map(named).collect(),
     };
     Picture::of("failover.svg", "Logs delivered before and after the leader is killed", &plot)

@@ -283,6 +283,13 @@ pub const CELLS: &[Cell] = &[
         ..PRODUCTION
     },
     Cell {
+        name: "production-failover",
+        scenario: Scenario::Failover,
+        goals: &[median(FirstCommit, 1.0)],
+        shown: &[Offered, P50, P99],
+        ..PRODUCTION
+    },
+    Cell {
         name: "durable-small",
         setup: Setup {
             program: Program::Checking,

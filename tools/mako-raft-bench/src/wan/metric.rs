@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::report::Spread;
 
 use super::costs::ReplicaCost;
+use super::curve::Curve;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -141,6 +142,9 @@ pub struct Run {
     /// Of each host, in the cells with data directories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     costs: Vec<ReplicaCost>,
+    /// In the cells with a snapshot or a failover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    curve: Option<Curve>,
     /// Any of these fails all goals of the cell.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     problems: Vec<String>,
@@ -175,6 +179,14 @@ impl Run {
 
     pub fn costs(&self) -> &[ReplicaCost] {
         &self.costs
+    }
+
+    pub fn set_curve(&mut self, curve: Curve) {
+        self.curve = Some(curve);
+    }
+
+    pub fn curve(&self) -> Option<&Curve> {
+        self.curve.as_ref()
     }
 
     pub fn add_problem(&mut self, problem: impl Into<String>) {

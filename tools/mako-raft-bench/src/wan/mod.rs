@@ -1,4 +1,4 @@
-//! The wide-area benchmark: three replicas on an emulated network. docs/performance.md describes the method.
+//! The wide-area benchmark: three replicas on an emulated network. This crate's README describes the method.
 //!
 //! Read `cells.rs` first for what is measured, then `scenario.rs` for the steps of a run. The replicas and the
 //! emulators are the C++ programs of ctest/wan, so that any build of the shared library can be measured.
@@ -8,6 +8,8 @@ mod cells;
 mod commits;
 pub mod compare;
 mod costs;
+mod curve;
+mod headlines;
 mod host_setup;
 mod messages;
 mod metric;

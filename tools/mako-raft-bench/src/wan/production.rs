@@ -1,6 +1,7 @@
 //! The runs with data directories. Each reports its start apart, and the costs of each replica.
 
 use super::costs::Reading;
+use super::curve::Curve;
 use super::metric::{Metric, Run};
 use super::network::HOSTS;
 use super::recorder::Recorder;
@@ -47,15 +48,30 @@ impl<'a> Started<'a> {
             );
         }
 
-        let (timeout, mut before_save) = (60.0 + 2.0 * log_mb / mb_per_s, self.begin.sample.at);
+        let (timeout, begin) = (60.0 + 2.0 * log_mb / mb_per_s, self.begin.sample.at);
+        let [mut before_save, mut before_saved, mut before_fetched] = [begin; 3];
         await_compaction(self.recorder, &self.origin, timeout, |sample| {
+            let stored = sample.replicas.iter().filter(|it| it.events.snapshots > 0).count();
             if !sample.has_begun_save() {
                 before_save = sample.at;
             }
+            if stored == 0 {
+                before_saved = sample.at;
+            }
+            if stored < HOSTS {
+                before_fetched = sample.at;
+            }
         })?;
+        let events = [
+            (before_save, "save begins"),
+            (before_saved, "saved"),
+            (before_fetched, "fetched by both peers"),
+            (self.recorder.latest().at, "compacted"),
+        ];
         let end = self.recorder.run_for(AFTER_COMPACTION_SECONDS)?.at;
         let mut run = self.figures_since(&self.begin)?;
         run.set(Metric::P99FromSave, self.recorder.commits().latency_ms(&(before_save..end), 99));
+        run.set_curve(Curve::new(self.recorder.commits(), &(begin..end), self.origin.at, &events));
         Ok(run)
     }
 

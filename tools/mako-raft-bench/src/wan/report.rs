@@ -1,25 +1,21 @@
 //! Saves results, and summarises them in performance.md and in detail for the terminal.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::mem;
 use std::path::Path;
 
 use crate::figures::json;
-use crate::report::{load, save, Page, Section};
+use crate::report::{load, save, Page, Section, FOLDER};
 
 use super::cells::CELLS;
-use super::costs;
 use super::metric::Metric;
 use super::metric::Statistic::{Median, Worst};
 use super::network::HOSTS;
 use super::results::{merge, CellResult};
+use super::{costs, headlines};
 
 const RESULTS: &str = "performance/wan.json";
-/// The cells that the page shows besides those of the production setup.
-const HEADLINES: [&str; 4] = ["failover", "saturated-cold", "tls", "loss"];
-/// The cell for which a summary shows the costs of each replica.
-const COSTS_HEADLINE: &str = "production";
 const ROLES: [&str; HOSTS] = ["leader", "follower 1", "follower 2"];
 
 const COSTS: [Metric; 8] = [
@@ -39,7 +35,7 @@ const COSTS: [Metric; 8] = [
 /// A file cannot be read or written.
 pub fn regenerate(out: &Path) -> Result<(), String> {
     if let Some(results) = load::<Vec<CellResult>>(&out.join(RESULTS))? {
-        say!("{}", summary(&results));
+        say!("{}", tables(&results));
         update(out, None)?;
     }
     Ok(())
@@ -48,7 +44,7 @@ pub fn regenerate(out: &Path) -> Result<(), String> {
 /// The title and the commit of each saved row.
 pub fn measured_commits(out: &Path) -> Result<Vec<(String, String)>, String> {
     let results: Vec<CellResult> = load(&out.join(RESULTS))?.unwrap_or_default();
-    Ok(results.into_iter().map(|it| (title(&it), it.library)).collect())
+    Ok(results.into_iter().map(|it| (it.title(), it.library)).collect())
 }
 
 /// Merges `new` into the results in `out`, and regenerates the tables.
@@ -60,50 +56,14 @@ pub fn update(out: &Path, new: Option<&CellResult>) -> Result<(), String> {
     save(&out.join(RESULTS), &json::file(&results))?;
     // Read back, so that the tables are always made from the same rounded numbers.
     results = load(&out.join(RESULTS))?.unwrap_or_default();
-    let shown = CELLS.iter().filter(|cell| cell.is_production() || HEADLINES.contains(&cell.name));
-    results.retain(|it| shown.clone().any(|cell| cell.name == it.cell));
-    Page::load(out)?.update(Section::Wan, &summary(&results))
+    results.retain(headlines::is_shown);
+    for (file, svg) in results.iter().filter_map(headlines::plot) {
+        save(&out.join(FOLDER).join(file), &svg)?;
+    }
+    Page::load(out)?.update(Section::Wan, &(headlines::table(&results) + "\n" + &notes(&results)))
 }
 
-/// A table with one row for each cell.
-fn summary(results: &[CellResult]) -> String {
-    let mut text = String::from(
-        "| cell | commit | runs | median (worst run) | missed goals |\n|---|---|---|---|---|\n",
-    );
-    text.extend(results.iter().filter_map(summary_row));
-    text += &replica_costs(results.iter().filter(|it| it.cell == COSTS_HEADLINE));
-    text + "\n" + &notes(results)
-}
-
-fn summary_row(result: &CellResult) -> Option<String> {
-    let cell = CELLS.iter().find(|cell| cell.name == result.cell)?;
-    let (runs, seconds) = (&result.runs, result.measured_seconds());
-    // Keeping up with the load is a precondition of a latency goal, and of interest only if it fails.
-    let goals =
-        cell.goals.iter().filter(|goal| goal.metric != Metric::OfOffered || !goal.is_met(runs));
-    let mut metrics: Vec<_> = goals.map(|goal| goal.metric).collect();
-    metrics.dedup();
-    let figure = |metric: &Metric| {
-        let [median, worst] =
-            [Median, Worst].map(|which| metric.format(metric.summarize(runs, which)));
-        let worst = if worst == median { String::new() } else { format!(" ({worst})") };
-        format!("{} {median}{worst}", metric.label())
-    };
-    let figures: Vec<_> = metrics.iter().chain(cell.shown).map(figure).collect();
-    let missed = cell.goals.iter().filter(|goal| !goal.is_met(runs));
-    let missed: Vec<_> =
-        missed.map(|goal| format!("**{}: {goal}**", goal.metric.label())).collect();
-    Some(format!(
-        "| {} | {} | {} × {seconds:.0} s | {} | {} |\n",
-        title(result),
-        result.library,
-        runs.len(),
-        figures.join(", "),
-        missed.join("; ")
-    ))
-}
-
-/// Every goal and cost of the cells that have just been measured.
+/// Every goal and cost of these cells.
 pub fn tables(results: &[CellResult]) -> String {
     let mut text = String::from(
         "| cell | figure | median | worst | goal | met |\n|---|---|---|---|---|---|\n",
@@ -118,20 +78,21 @@ pub fn tables(results: &[CellResult]) -> String {
     for result in results {
         let (runs, seconds) = (&result.runs, result.measured_seconds());
         let costs = COSTS.map(|metric| metric.format(metric.summarize(runs, Median))).join(" | ");
-        let _ = writeln!(text, "| {} | {} × {seconds:.0} s | {costs} |", title(result), runs.len());
+        let _ =
+            writeln!(text, "| {} | {} × {seconds:.0} s | {costs} |", result.title(), runs.len());
     }
-    text + &replica_costs(results.iter()) + "\n" + &notes(results)
+    text + &replica_costs(results) + "\n" + &notes(results)
 }
 
 /// A table, or nothing if no run has these costs.
-fn replica_costs<'a>(results: impl Iterator<Item = &'a CellResult>) -> String {
+fn replica_costs(results: &[CellResult]) -> String {
     let mut rows = String::new();
     for result in results {
         for (host, role) in ROLES.iter().enumerate() {
             let runs: Vec<_> = result.runs.iter().filter_map(|run| run.costs().get(host)).collect();
             if !runs.is_empty() {
                 let _ =
-                    writeln!(rows, "| {} | {role} | {} |", title(result), costs::columns(&runs));
+                    writeln!(rows, "| {} | {role} | {} |", result.title(), costs::columns(&runs));
             }
         }
     }
@@ -141,15 +102,10 @@ fn replica_costs<'a>(results: impl Iterator<Item = &'a CellResult>) -> String {
     format!("\nThe median cost of a committed GB:\n\n{}{rows}", costs::HEADER)
 }
 
-fn title(result: &CellResult) -> String {
-    let rate = result.rate.map(|rate| format!(" at {rate} MB/s")).unwrap_or_default();
-    format!("`{}`{rate}", result.cell)
-}
-
 fn figure_rows(result: &CellResult) -> String {
     let mut rows = String::new();
     let Some(cell) = CELLS.iter().find(|cell| cell.name == result.cell) else { return rows };
-    let (runs, mut title) = (&result.runs, title(result));
+    let (runs, mut title) = (&result.runs, result.title());
     let judged = cell.goals.iter().map(|goal| {
         let verdict = if goal.is_met(runs) { "yes" } else { "**no**" };
         let good_runs = runs.chunks(1).filter(|run| goal.is_met(run)).count();
@@ -166,18 +122,22 @@ fn figure_rows(result: &CellResult) -> String {
 
 fn notes(results: &[CellResult]) -> String {
     let mut text = String::new();
-    let machines: BTreeSet<_> = results.iter().map(|one| (&one.date, &one.machine)).collect();
-    for (date, machine) in machines {
-        let _ = writeln!(text, "- Measured on {date}: {machine}.");
+    let mut origins: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for one in results {
+        origins.entry((&one.date, &one.library, &one.machine)).or_default().push(one.title());
+    }
+    for ((date, library, machine), cells) in &origins {
+        let cells = if origins.len() == 1 { "All cells".into() } else { cells.join(", ") };
+        let _ = writeln!(text, "- {cells} ran on {date}, at {library}: {machine}.");
     }
     for result in results {
         if !result.overrides.is_empty() {
             let _ =
-                writeln!(text, "- {} ran with `{}`.", title(result), result.overrides.join(" "));
+                writeln!(text, "- {} ran with `{}`.", result.title(), result.overrides.join(" "));
         }
         for (number, run) in (1..).zip(&result.runs) {
             for problem in run.problems() {
-                let _ = writeln!(text, "- {}, run {number}: **{problem}**.", title(result));
+                let _ = writeln!(text, "- {}, run {number}: **{problem}**.", result.title());
             }
         }
     }
@@ -206,26 +166,27 @@ mod tests {
         let out = tempfile::tempdir().unwrap();
         let path = out.path().join(PAGE);
         for result in [
-            result("failover", None, &[Some(1.0), None, Some(2.0)]),
-            result("cold-start", None, &[Some(9.0)]),
+            result("tls", None, &[None]),
+            result("failover", None, &[Some(9.0)]),
             result("reads", None, &[Some(1.0)]),
-            result("cold-start", Some(120), &[Some(1.0)]),
-            result("cold-start", None, &[Some(4.0)]),
+            result("failover", Some(120), &[Some(1.0)]),
+            result("failover", None, &[Some(1.0), None, Some(2.0)]),
         ] {
             update(out.path(), Some(&result)).unwrap();
         }
         assert_eq!(measured_commits(out.path()).unwrap().len(), 4, "one is saved but not shown");
         let page = fs::read_to_string(&path).unwrap();
-        let rows: Vec<_> = page.lines().filter(|line| line.contains("settling")).collect();
+        let rows: Vec<_> = page.lines().filter(|line| line.contains(" × ")).collect();
         let expected = [
-            ("| `cold-start` | abc | 1 × 12 s | settling time 4.00 s,", "median ≤ 2 s** |"),
-            ("| `cold-start` at 120 MB/s | abc | 1 × 12 s | settling time 1.00 s,", "|  |"),
-            ("| `failover` | abc | 3 × 12 s | settling time 2.00 s (not settled),", "|  |"),
+            "settling time 2.00 s (not settled) | `failover` | 3 × 12 s |",
+            "settling time 1.00 s | `failover` at 120 MB/s | 1 × 12 s |",
+            "throughput none | `tls` | 1 × 12 s |",
         ];
         assert_eq!(rows.len(), expected.len(), "{page}");
-        for (row, (start, end)) in rows.iter().zip(expected) {
-            assert!(row.starts_with(start) && row.ends_with(end), "{row}");
+        for (row, end) in rows.iter().zip(expected) {
+            assert!(row.ends_with(end), "{row}");
         }
+        assert!(page.contains("at abc:"), "{page}");
     }
 
     #[test]

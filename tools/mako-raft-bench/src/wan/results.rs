@@ -44,6 +44,11 @@ impl CellResult {
         }
     }
 
+    pub fn title(&self) -> String {
+        let rate = self.rate.map(|rate| format!(" at {rate} MB/s")).unwrap_or_default();
+        format!("`{}`{rate}", self.cell)
+    }
+
     pub fn measured_seconds(&self) -> f64 {
         let median = Metric::Duration.summarize(&self.runs, Statistic::Median);
         if median.is_finite() {

@@ -5,6 +5,7 @@ use std::time::Instant;
 use crate::report::Spread;
 
 use super::cells::{Cell, Scenario};
+use super::curve::Curve;
 use super::metric::{Metric, Run};
 use super::network::{HOSTS, LAST_HOST};
 use super::production::Started;
@@ -15,6 +16,9 @@ use super::sample::Sample;
 const SETTLED_ROUND_TRIPS: f64 = 1.15;
 /// The highest rate at which Mako is deployed, in MB/s.
 const MAKO_PEAK_RATE: f64 = 630.0;
+
+/// The kill follows as soon as the latency has been low for this long.
+const PLOTTED_SECONDS_BEFORE_KILL: f64 = 1.0;
 
 /// Cubic needs this long to divide a path.
 const SHARED_SECONDS_MIN: f64 = 40.0;
@@ -187,7 +191,15 @@ impl Trial<'_> {
         }
         self.expected_term = self.recorder.shard().highest_term()?;
         self.recorder.run_for(seconds - (self.recorder.latest().at - kill.at))?;
-        self.settling_figures(&kill)
+        let mut run = self.settling_figures(&kill)?;
+        let period = kill.at - PLOTTED_SECONDS_BEFORE_KILL..self.recorder.latest().at;
+        run.set_curve(Curve::new(
+            self.recorder.commits(),
+            &period,
+            kill.at,
+            &[(kill.at, "kill -9")],
+        ));
+        Ok(run)
     }
 
     fn throughput(&mut self) -> Result<Run, String> {
