@@ -8,9 +8,11 @@ const THROUGH_SNAPSHOT: &[Metric] = &[Offered, P50, P99, LongestGap];
 const AFTER_KILL: &[Metric] = &[Offered, FirstCommit, P50, P99];
 
 /// The name of a cell, its description and its figures.
-const ROWS: [(&str, &str, &[Metric]); 9] = [
+const ROWS: [(&str, &str, &[Metric]); 11] = [
     ("bare", "On disk, saturated, without the library", &[Throughput]),
     ("checkpoints", "On disk, saturated, with compaction", &[Throughput]),
+    ("production-cpu", "On disk, between snapshots", &[Offered, P50, P99, CpuRatio]),
+    ("cold-start", "In memory, a new shard with TLS", &[Offered, P99, Settling]),
     ("production", "On disk, through a snapshot", THROUGH_SNAPSHOT),
     ("production-half", "On disk, through a snapshot, with more load", THROUGH_SNAPSHOT),
     ("production-failover", "On disk, after the leader is killed", AFTER_KILL),
