@@ -13,7 +13,7 @@ if [ -x "$root_dir/build/debug/ctest/process_test/process-test" ]; then
   # The tests have already built everything that the demo needs.
   configure_tests debug
 else
-  echo "Building without optimisation and TLS. The first build takes about two minutes on two cores."
+  echo "Building without optimisation and TLS. The first build takes about three minutes on two cores."
   configure_tests demo -DCMAKE_BUILD_TYPE=Debug -DMAKO_RAFT_CARGO_PROFILE=demo -DMAKO_RAFT_TLS=OFF
 fi
 build_targets process_test bank_host

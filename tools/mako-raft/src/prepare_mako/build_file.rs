@@ -18,6 +18,7 @@ const HELPER: &str = "MakoRaft::helper";
 const LIBRARIES: &str = "${replication_libraries}";
 const SELECT: &str = "mako_raft_select_libraries";
 const EXAMPLES: &str = "mako_raft_add_examples";
+const DISABLE_DISK: &str = "DISABLE_DISK";
 
 /// Returns the edited file, or everything that does not fit. `uses_library` says whether a source
 /// file of the tree includes our headers.
@@ -39,9 +40,9 @@ pub fn prepare(
             .or_else(|| build.guard_hand_edit(&applications))
             .or_else(|| {
                 if mode == Mode::Failover {
-                    build.add_examples()
+                    build.add_examples().or_else(|| build.disable_disk())
                 } else {
-                    build.remove_examples()
+                    build.remove_examples().or_else(|| build.restore_disk())
                 }
             });
         match changed {
@@ -169,16 +170,41 @@ impl<'a> BuildFile<'a> {
 
     /// The call is still there if the record for the undo was lost.
     fn remove_examples(&self) -> Option<String> {
-        let is_block = |it: &&[Command]| {
-            it[0].is("if", OPTION) && it[1].name == EXAMPLES && it[2].name == "endif"
-        };
-        if let Some(block) = self.commands.windows(3).find(is_block) {
-            let start = text::line_start(self.file, block[0].span.start);
-            let end = text::next_line(self.file, block[2].span.end);
-            return Some(text::replace(self.file, start..end, ""));
-        }
-        let call = self.commands.iter().find(|it| it.name == EXAMPLES)?;
-        Some(text::remove(self.file, call.span.clone()))
+        let block = self.blocks().find(|it| it[1].name == EXAMPLES);
+        block.map(|it| self.without(it)).or_else(|| {
+            let call = self.commands.iter().find(|it| it.name == EXAMPLES)?;
+            Some(text::remove(self.file, call.span.clone()))
+        })
+    }
+
+    /// A normal variable also overrides the value in an existing build directory.
+    fn disable_disk(&self) -> Option<String> {
+        let first = self
+            .commands
+            .iter()
+            .find(|it| it.is("if", DISABLE_DISK) || it.is("set", DISABLE_DISK))?;
+        let lines = guarded(&format!("set({DISABLE_DISK} ON)"));
+        let start = text::line_start(self.file, first.span.start);
+        (first.name == "if").then(|| text::insert_lines(self.file, start, "", &lines))
+    }
+
+    /// Leaves a block that the user has written.
+    fn restore_disk(&self) -> Option<String> {
+        let block = self.blocks().find(|it| {
+            it[1].is("set", DISABLE_DISK)
+                && self.file[it[0].span.end..it[1].span.start].contains(MARK)
+        })?;
+        Some(self.without(block))
+    }
+
+    /// Each `if` on the option that encloses one command.
+    fn blocks(&self) -> impl Iterator<Item = &'a [Command<'a>]> {
+        self.commands.windows(3).filter(|it| it[0].is("if", OPTION) && it[2].name == "endif")
+    }
+
+    fn without(&self, block: &[Command]) -> String {
+        let start = text::line_start(self.file, block[0].span.start);
+        text::replace(self.file, start..text::next_line(self.file, block[2].span.end), "")
     }
 }
 

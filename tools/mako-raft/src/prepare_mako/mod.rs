@@ -66,9 +66,7 @@ fn run_with(
         output.extend(["Changed ", &change.path, "\n"]);
     }
     let state = match (mode, plan.changes().is_empty()) {
-        (Mode::Failover, false) => {
-            "is prepared for failover. Build it with -DMAKO_USE_RAFT=ON -DDISABLE_DISK=ON"
-        }
+        (Mode::Failover, false) => "is prepared for failover. Build it with -DMAKO_USE_RAFT=ON",
         (Mode::Failover, true) => "is already prepared for failover",
         (Mode::ReplicationOnly, false) => {
             "is prepared for replication only. Build it with -DMAKO_USE_RAFT=ON"

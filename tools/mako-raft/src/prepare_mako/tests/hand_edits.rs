@@ -107,6 +107,24 @@ fn the_build_file_gets_its_guards() {
 }
 
 #[test]
+fn failover_turns_off_the_disk_unless_the_user_has_set_it() {
+    let test = "if(DISABLE_DISK)\nendif()\n";
+    let prepare = |file: &str, mode| build_file::prepare(file, mode, &|_| false).unwrap();
+    let model = Model::unedited();
+    model.replace(BUILD, "OFF)\n", &format!("OFF)\n{test}"));
+    let file = model.round_trip(Failover, BUILD);
+    let commands = cmake::parse(&file).unwrap();
+    let first = commands.iter().find(|it| it.has("DISABLE_DISK")).unwrap();
+    assert!(first.name == "set" && first.has("ON") && first.is_guarded, "{file}");
+    assert_eq!(prepare(&file, ReplicationOnly), model.round_trip(ReplicationOnly, BUILD));
+
+    let own = format!("if(MAKO_USE_RAFT)\nset(DISABLE_DISK OFF)\nendif()\n{test}");
+    for mode in [Failover, ReplicationOnly] {
+        assert!(prepare(&format!("{BUILD_FILE}{own}"), mode).contains(&own));
+    }
+}
+
+#[test]
 fn a_build_file_that_cannot_select_is_refused() {
     let in_else = "if(MAKO_USE_RAFT)\nelse()\nlink_libraries(MakoRaft::helper)\nendif()\nproject";
     for (old, new, problem) in [
