@@ -1,6 +1,7 @@
 //! Runs the program of `docs/tutorial.md`, of which `counter.rs` is a copy.
 
-use std::io::{BufRead, BufReader, Lines, Write};
+use std::io::{self, BufRead, BufReader, Lines, Write};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{ChildStdout, Stdio};
 
@@ -69,6 +70,21 @@ fn assert_all_read(terminals: &mut [Terminal], total: i64) {
     }
 }
 
+/// Asks the control sockets in `directory`, because a replica that joins late does not vote at once.
+fn await_failure_tolerance(directory: &Path) {
+    let metrics = |socket: &Path| {
+        let mut stream = UnixStream::connect(socket)?;
+        stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n")?;
+        io::read_to_string(stream)
+    };
+    eventually(|| {
+        let entries = directory.join("mako-raft").read_dir().unwrap();
+        let mut pages = entries.filter_map(|entry| metrics(&entry.unwrap().path()).ok());
+        let page = pages.find(|page| page.contains("\nmako_raft_failure_tolerance 1\n"));
+        page.map(drop).ok_or("no replica reports a failure tolerance of 1")
+    });
+}
+
 #[test]
 fn the_page_shows_the_tested_program() {
     let page = std::fs::read_to_string(harness::repository().join("docs/tutorial.md")).unwrap();
@@ -87,6 +103,7 @@ fn the_total_survives_a_kill_of_the_leader_and_of_all_replicas() {
     let (leader, before) = add(&mut terminals, 500);
     assert_all_read(&mut terminals, before);
 
+    await_failure_tolerance(directory.path());
     drop(terminals.remove(leader));
     let (_, after) = add(&mut terminals, 2);
     assert!(before >= 500 && after > before, "the total went from {before} to {after}");
