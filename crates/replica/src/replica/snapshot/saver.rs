@@ -19,7 +19,7 @@ use super::scheduler::{STALLED_SAVE_MS, STALLS_BEFORE_FALLBACK};
 /// The time to reach the requested entry and the end of the open logs, besides the pause.
 const PENDING_MS: u64 = 5_000;
 
-/// A save that nobody needs is retried after this many times the duration of the failed attempt.
+/// A save that nobody needs is retried after this many times as long as it has occupied the host.
 const RETRY_RATIO: u64 = 10;
 const RETRY_MS_MIN: u64 = 1_000;
 
@@ -395,9 +395,9 @@ impl Saver {
     }
 
     pub fn fail_with_cost(&mut self, reason: &str, cost: Cost, view: &View, out: &mut Actions) {
-        let Some(took_ms) = self.save.as_ref().map(|save| view.ms_since(save.since)) else {
-            return;
-        };
+        let Some(save) = &self.save else { return };
+        let is_host_occupied = self.running().is_some() || save.basis == Basis::Paused;
+        let took_ms = if is_host_occupied { view.ms_since(save.since) } else { 0 };
         self.retry_at = view.now.plus_millis(RETRY_MS_MIN.max(RETRY_RATIO * took_ms));
         self.cancel(reason, out);
         self.failed += 1;

@@ -147,6 +147,26 @@ fn a_stalled_save_ends_once_a_peer_has_a_snapshot_that_is_as_new() {
 }
 
 #[test]
+fn only_a_save_that_has_occupied_the_host_delays_its_retry() {
+    let mut out = Actions::default();
+    let pending = |basis| {
+        let mut saver = Saver::new(0);
+        saver.request(LogIndex(200), basis, &at(0));
+        saver
+    };
+    let cases = [
+        (pending(Basis::Clean), 6_000),
+        (pending(Basis::Paused), 55_000),
+        (running_save(Basis::Clean, &mut out), 55_000),
+    ];
+    for (mut saver, due_ms) in cases {
+        saver.fail("a reason", &at(5_000), &mut out);
+        assert!(!saver.is_retry_due(at(due_ms - 1).now));
+        assert!(saver.is_retry_due(at(due_ms).now), "{due_ms}");
+    }
+}
+
+#[test]
 fn a_silent_save_is_stalled_only_once_its_callbacks_have_returned() {
     let mut out = Actions::default();
     let mut saver = running_save(Basis::Clean, &mut out);
