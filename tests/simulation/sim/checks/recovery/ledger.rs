@@ -4,7 +4,7 @@ use mako_raft::ids::Level;
 use mako_raft::replica::output::Gate;
 use mako_raft::types::snapshot::{DatabaseState, OnStepDown, RequestState};
 
-use super::{alarms, has_all_members};
+use super::{alarms, compaction, has_all_members};
 use crate::sim::checks::completeness::{has_complete_database, may_be_witness};
 use crate::sim::checks::excuses::{has_cause_for_reports, promise_of};
 use crate::sim::checks::exemptions::Exemption;
@@ -14,10 +14,10 @@ use crate::sim::coverage::Count;
 use crate::sim::operator;
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
-use crate::sim::world::{World, LIVENESS_MS};
+use crate::sim::world::World;
 
 /// A cluster needs a watermark.
-const SHARD: usize = 0;
+pub(super) const SHARD: usize = 0;
 /// From the last fault to one leader, all seats filled, and nothing undecided.
 pub const SETTLE_MS: u64 = 30_000;
 /// From a submission to a healthy shard to its delivery everywhere.
@@ -27,7 +27,7 @@ pub(super) fn finish(world: &mut World) -> Checked {
     let began_us = world.now();
     await_health(world)?;
     world.cx.settled(Phase::Recovery, began_us);
-    await_compaction(world)?;
+    compaction::check(world)?;
     world.cx.has_load = false;
     // After pauses that have timed out under load, the leader delays the next one by up to this.
     let ms = SETTLE_MS + 32 * world.cx.plan.timing.pause_timeout_ms;
@@ -169,26 +169,6 @@ fn should_load(life: &Process) -> bool {
         OnStepDown::Reload | OnStepDown::SavesAsLeader => is_unclean,
     };
     should && life.host.saving_ledger().is_some() && !life.is_announced()
-}
-
-/// Under load, every Raft log on disk is compacted once more, unless its limit is too large for that.
-fn await_compaction(world: &mut World) -> Checked {
-    let plan = &world.cx.plan;
-    if !plan.is_durable() || !plan.has(Feature::Snapshots) || plan.limits.log_disk_bytes > 16 << 10
-    {
-        return Ok(());
-    }
-    let compactions = |world: &World, id: usize| world.machines[id].disk().compactions();
-    let before: Vec<_> =
-        world.members(SHARD).into_iter().map(|it| (it, compactions(world, it))).collect();
-    world.await_within("logs on disk are compacted", LIVENESS_MS, |world| {
-        let has_source = world.running(SHARD).any(|it| can_save(world, it));
-        let late = before.iter().find(|&&(id, count)| compactions(world, id) == count);
-        let late = late.filter(|_| !world.cx.exempt_if(!has_source, Exemption::NoCompactionSource));
-        late.map_or(Ok(()), |(id, _)| {
-            Err(format!("p{id} has not compacted although a source exists"))
-        })
-    })
 }
 
 /// New logs are committed and delivered everywhere.

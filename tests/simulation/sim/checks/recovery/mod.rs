@@ -2,6 +2,7 @@
 //! serve.
 //!
 //! - `ledger.rs`, `bank.rs`: what that means for each host
+//! - `compaction.rs`: the ledgers then compact their Raft logs
 //! - `alarms.rs`: the status then returns to 0
 //! - `shutdown.rs`: the ledgers are then shut down under load
 //! - `cleanup.rs`: the end of a run that has lost more than it tolerates
@@ -9,6 +10,7 @@
 pub mod alarms;
 pub mod bank;
 pub mod cleanup;
+mod compaction;
 pub mod ledger;
 mod shutdown;
 
