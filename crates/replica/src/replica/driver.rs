@@ -145,6 +145,7 @@ impl Driver {
         for report in self.held_pause.take().into_iter().chain(reports) {
             if replica.completes_pause(report) && ports.has_queued_logs() {
                 self.held_pause = Some(report);
+                replica.pause_awaits_queued_logs();
             } else {
                 replica.host_reported(report);
             }

@@ -419,6 +419,10 @@ impl Host {
         matches!(report, HostReport::Paused(id) if self.pause.awaits(id))
     }
 
+    pub fn pause_awaits_queued_logs(&mut self) {
+        self.pause.awaits_queued_logs();
+    }
+
     /// Begins or ends a pause, and returns a warning if it has timed out. `is_requested`: a transfer,
     /// an adoption, a check or a seal is ready to continue once the host is paused.
     pub fn poll_pause(&mut self, is_requested: bool, view: &View) -> Option<String> {

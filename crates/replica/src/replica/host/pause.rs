@@ -39,6 +39,8 @@ pub struct Pause {
     backoff: Backoff,
     /// In the pause that failed last, the host stopped in time and only the commit was late.
     was_commit_late: bool,
+    /// The last pause whose callback returned while the host's logs were still queued.
+    draining: Option<PauseId>,
 }
 
 impl Pause {
@@ -114,6 +116,8 @@ impl Pause {
                 let delay_ms = self.backoff.fail(now, Cost::Pause(self.timeout_ms));
                 let cause = if self.was_commit_late {
                     "the host paused, but its last transactions were not acknowledged"
+                } else if self.draining == Some(self.id) {
+                    "the host paused, but the shard was too slow to take its queued logs"
                 } else {
                     "the pause callback did not return"
                 };
@@ -151,6 +155,11 @@ impl Pause {
                 Stage::Running
             }
         };
+    }
+
+    /// The callback has returned, but that is reported only after the host's queued logs.
+    pub(super) fn awaits_queued_logs(&mut self) {
+        self.draining = Some(self.id);
     }
 
     /// The callback has returned. With a watermark, the pause also `needs_clean_stop`.

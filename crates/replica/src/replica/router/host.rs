@@ -82,6 +82,11 @@ impl Replica {
         self.host.completes_pause(report)
     }
 
+    /// Such a report is being held back, so a timeout is no fault of the callback.
+    pub fn pause_awaits_queued_logs(&mut self) {
+        self.host.pause_awaits_queued_logs();
+    }
+
     /// The watermark, and the logs that wait for it.
     pub fn watermark(&self) -> WatermarkStatus {
         let (timestamps, held) = (self.dispatcher.committed(), self.dispatcher.held());

@@ -42,6 +42,17 @@ fn the_timeout_includes_the_clean_stop() {
 }
 
 #[test]
+fn a_timeout_blames_the_callback_only_if_it_has_not_returned() {
+    let mut pause = Pause::new(100);
+    pause.poll(Wanted, at(0));
+    pause.awaits_queued_logs();
+    assert!(pause.poll(Wanted, at(100)).is_some_and(|it| it.contains("its queued logs")));
+    pause.returned(pause.current().unwrap(), false);
+    pause.poll(Wanted, at(1_000));
+    assert!(pause.poll(Wanted, at(1_100)).is_some_and(|it| it.contains("did not return")));
+}
+
+#[test]
 fn only_a_late_commit_is_retried_at_once() {
     for has_returned in [false, true] {
         let mut pause = Pause::new(100);
