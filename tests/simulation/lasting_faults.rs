@@ -18,7 +18,7 @@ use crate::sim::faults::links::{around, block, both_ways, fail, unblock};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
 use crate::sim::plan::Feature::{
-    Compression, Disks, Formats, Reload, SavesAsLeader, SmallLog, Snapshots,
+    Compression, Disks, Formats, Pause, Reload, SavesAsLeader, SmallLog, Snapshots,
 };
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
@@ -190,6 +190,23 @@ fn a_shard_whose_held_logs_fill_the_memory_serves_although_every_pause_is_late()
     world.run_ms(20_000)?;
     let served = seconds_served(&mut world, 20)?;
     assert!(served >= 6, "{served} of 20 seconds");
+    Ok(())
+}
+
+#[test]
+fn a_leader_whose_queues_outlast_the_pause_timeout_hands_over_in_its_first_pause() -> Checked {
+    let mut plan = Plan::fixed(0, &[Snapshots, Pause, Reload]);
+    (plan.load.gap_us, plan.load.log_bytes, plan.timing.pause_timeout_ms) = (5_000, 1_000, 300);
+    (plan.limits.outbox_bytes, plan.limits.queue_bytes) = (2 << 10, 128 << 10);
+    (plan.limits.window_min_bytes, plan.limits.message_bytes) = (4 << 10, 4 << 10);
+    let mut world = serving(plan)?;
+    world.network.lines[0].nanos_per_byte = 10_000;
+    world.run_ms(5_000)?;
+    let (pauses, began_us) = (world.count(Count::Pause), world.now());
+    assert!(operator::prefer(&mut world, 0, Some(1)));
+    world.expect("leadership moves", |it| it.executing(0) == Some(1))?;
+    assert!(world.now() - began_us > 1_000_000, "the queues were not full");
+    assert_eq!(world.count(Count::Pause), pauses + 1);
     Ok(())
 }
 

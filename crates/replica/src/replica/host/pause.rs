@@ -4,11 +4,15 @@ use super::notifier::PauseId;
 use crate::ids::Time;
 use crate::replica::timing::backoff::{Backoff, Cost};
 
+/// Queued logs restart the timeout only for this long after the request, since a host may keep
+/// submitting although its callback has returned.
+const DRAIN_MS_MAX: u64 = 20_000;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Stage {
     #[default]
     Running,
-    /// The callback has been due since this time.
+    /// The callback is due, or its report waits for queued logs. The timeout counts from this time.
     Requested(Time),
     /// The stop callback has returned, and the clean stop is not committed yet.
     Committing(Time),
@@ -35,6 +39,7 @@ pub(super) enum Demand {
 pub struct Pause {
     timeout_ms: u64,
     id: PauseId,
+    requested_at: Time,
     stage: Stage,
     backoff: Backoff,
     /// In the pause that failed last, the host stopped in time and only the commit was late.
@@ -103,6 +108,7 @@ impl Pause {
         match self.stage {
             Stage::Running if is_due => {
                 (self.id, self.stage) = (PauseId(self.id.0 + 1), Stage::Requested(now));
+                self.requested_at = now;
             }
             Stage::Requested(since) | Stage::Committing(since)
                 if now.millis_since(since) >= self.timeout_ms =>
@@ -160,6 +166,23 @@ impl Pause {
     /// The callback has returned, but that is reported only after the host's queued logs.
     pub(super) fn awaits_queued_logs(&mut self) {
         self.draining = Some(self.id);
+    }
+
+    /// A log has left the queues. A saturated shard needs longer than the timeout to take them all,
+    /// and the host would have to wait for that without a pause, too.
+    pub(super) fn log_taken(&mut self, now: Time) {
+        let is_draining = self.draining.is_some_and(|id| self.awaits(id));
+        if is_draining && now.millis_since(self.requested_at) < DRAIN_MS_MAX {
+            self.stage = Stage::Requested(now);
+        }
+    }
+
+    /// When a queued log last restarted the timeout of the pause that is under way.
+    pub fn restarted_at(&self) -> Option<Time> {
+        match self.stage {
+            Stage::Requested(at) | Stage::Committing(at) if at > self.requested_at => Some(at),
+            _ => None,
+        }
     }
 
     /// The callback has returned. With a watermark, the pause also `needs_clean_stop`.

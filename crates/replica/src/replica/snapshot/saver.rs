@@ -242,6 +242,15 @@ impl Saver {
         }
     }
 
+    /// A save that needs the pause waits as long as that pause does.
+    pub fn pause_restarted(&mut self, at: Time) {
+        if let Some(Save { basis: Basis::Paused, stage: Stage::Pending(_), since, .. }) =
+            &mut self.save
+        {
+            *since = at.max(*since);
+        }
+    }
+
     /// `newest_elsewhere` is the index of the newest snapshot that a peer has.
     pub fn poll(&mut self, newest_elsewhere: Option<LogIndex>, view: &View, out: &mut Actions) {
         self.backoff.poll(view.applied, view.now);

@@ -53,6 +53,26 @@ fn a_timeout_blames_the_callback_only_if_it_has_not_returned() {
 }
 
 #[test]
+fn queued_logs_restart_the_timeout_only_after_the_callback_and_not_forever() {
+    // Whether the callback has returned, until when logs are taken, and when the pause times out.
+    let cases = [(false, 1_000, 100), (true, 1_000, 1_100), (true, 60_000, 20_090)];
+    for (has_returned, last_ms, timeout_ms) in cases {
+        let mut pause = Pause::new(100);
+        pause.poll(Wanted, at(0));
+        if has_returned {
+            pause.awaits_queued_logs();
+        }
+        let timed_out = (10..60_000).step_by(10).find(|&ms| {
+            if ms <= last_ms {
+                pause.log_taken(at(ms));
+            }
+            pause.poll(Wanted, at(ms)).is_some()
+        });
+        assert_eq!(timed_out, Some(timeout_ms));
+    }
+}
+
+#[test]
 fn only_a_late_commit_is_retried_at_once() {
     for has_returned in [false, true] {
         let mut pause = Pause::new(100);

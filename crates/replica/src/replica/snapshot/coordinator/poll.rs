@@ -360,6 +360,9 @@ impl Snapshots {
         if let Some(reason) = self.policy(host).objection_to_scan(view) {
             self.saver.cancel_scan(reason, &mut self.out);
         }
+        if let Some(at) = host.pause().restarted_at() {
+            self.saver.pause_restarted(at);
+        }
         let newest_elsewhere = self.sources.snapshots().map(|id| id.index).max();
         // If the only source lags for good, its snapshots still let the others compact.
         let is_newest = Some(view.applied) > newest_elsewhere.max(self.catalog.index());

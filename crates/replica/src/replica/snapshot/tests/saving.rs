@@ -167,6 +167,19 @@ fn only_a_save_that_has_occupied_the_host_delays_its_retry() {
 }
 
 #[test]
+fn a_pending_save_waits_for_a_longer_pause_only_if_it_needs_one() {
+    for (basis, due_ms) in [(Basis::Clean, 5_000), (Basis::Paused, 9_100)] {
+        let (mut saver, mut out) = (Saver::new(100), Actions::default());
+        saver.request(LogIndex(200), basis, &at(0));
+        saver.pause_restarted(at(4_000).now);
+        saver.poll(None, &at(due_ms - 1), &mut out);
+        assert!(!saver.is_idle());
+        saver.poll(None, &at(due_ms), &mut out);
+        assert!(saver.is_idle());
+    }
+}
+
+#[test]
 fn a_silent_save_is_stalled_only_once_its_callbacks_have_returned() {
     let mut out = Actions::default();
     let mut saver = running_save(Basis::Clean, &mut out);
