@@ -7,7 +7,7 @@ use mako_raft::ids::{MemberId, ProcessId};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::output::{Role, Status, Survives};
 use mako_raft::types::assessment::Shortfall;
-use mako_raft::types::snapshot::{Activity, Progress};
+use mako_raft::types::snapshot::{Activity, Progress, SnapshotMessage};
 use raft::eraftpb::{Message, MessageType};
 
 use super::completeness::Completeness;
@@ -75,11 +75,16 @@ impl Holdings {
         *last = now_us;
     }
 
-    pub fn says(&mut self, message: &PeerMessage) {
+    pub fn says(&mut self, message: &PeerMessage, now_us: u64) {
         if let Some(answer) = acknowledgement(message) {
             self.acknowledge(answer.term, answer.index);
         } else if let PeerMessage::Report(report) = message {
             self.start = report.start.0;
+        } else if let PeerMessage::Snapshot(_, message) = message {
+            // The status does not show a backlog that has begun but is still empty.
+            if matches!(**message, SnapshotMessage::Advert(it) if it.holds_backlog()) {
+                self.backlog_us = Some(now_us);
+            }
         }
     }
 

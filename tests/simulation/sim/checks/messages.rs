@@ -71,8 +71,8 @@ pub fn check(
     message: &PeerMessage,
     frame: &Bytes,
 ) -> Checked {
-    let life = &mut world.lives[id];
-    note_departure(life, message);
+    let (now_us, life) = (world.now(), &mut world.lives[id]);
+    note_departure(life, message, now_us);
     let decoded = wire::decode(frame.clone());
     let is_same = decoded.as_ref().is_ok_and(|(_, it)| it == message);
     ensure(is_same, "every frame decodes to its message", || format!("{message:?}, {decoded:?}"))?;
@@ -96,7 +96,7 @@ pub fn check(
     )
 }
 
-fn note_departure(life: &mut Process, message: &PeerMessage) {
+fn note_departure(life: &mut Process, message: &PeerMessage, now_us: u64) {
     use PeerMessage::{Accept, Accepted, Prepare, Promise};
     let seen = &mut life.seen;
     seen.took_part |= matches!(message, Promise(..) | Accept(..) | Accepted(_));
@@ -108,7 +108,7 @@ fn note_departure(life: &mut Process, message: &PeerMessage) {
             seen.last_transfer = Some((*lineage, it.term));
         }
     }
-    life.holdings.says(message);
+    life.holdings.says(message, now_us);
 }
 
 fn check_raft_message(life: &Process, receiver: Option<&Process>, message: &Message) -> Checked {
