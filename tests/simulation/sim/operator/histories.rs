@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use mako_raft::replica::Replica;
+use mako_raft::types::snapshot::DatabaseState;
 
 use super::status;
 use crate::sim::checks::{ensure, Checked};
@@ -99,6 +100,22 @@ pub fn choose(world: &mut World, kept: &[MachineId], mut acknowledged: Acknowled
     // A cluster halts instead if the other shards have relied on the other history.
     let began_us = world.now();
     world.expect("the chosen history serves", |it| {
+        restart_sole_voter_if_advised(it, shard);
         it.cx.plan.shards > 1 || it.has_served_since(began_us)
     })
+}
+
+/// The exclusion ended its leadership without a pause. If that has cost its host executed logs, it
+/// has no successor, and its status asks for a restart.
+fn restart_sole_voter_if_advised(world: &mut World, shard: usize) {
+    let is_advised = |it: &&Process| {
+        let snapshot = &it.status.snapshot;
+        it.status.voters.len() == 1
+            && snapshot.database == DatabaseState::Diverged
+            && snapshot.advice.as_ref().is_some_and(|it| it.contains("restart this process"))
+    };
+    if let Some(machine) = world.leader(shard).filter(is_advised).map(|it| it.machine) {
+        world.close(machine);
+        world.start(machine);
+    }
 }
