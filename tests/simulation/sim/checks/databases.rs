@@ -291,6 +291,7 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
     if !grows || world.cx.plan.has(Feature::Datagrams) || !is_calm {
         return Ok(());
     }
+    let has_timestamps = world.shard_of(leader).has_timestamps;
     // A faulty host's callback may be so late that it cannot be told from a hung one.
     let seems_stuck = |life: &Process| {
         let mut voters = leader.status.assessment.iter().flat_map(|it| &it.voters);
@@ -306,23 +307,26 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
             && !seems_stuck(it)
             && through(it) >= after
     };
-    // The leader takes a process for dead once its twin has connected.
+    // The leader takes a process for dead once its twin has connected. So it need not wait for
+    // either of them, but may rely on the one that has the entries.
+    let has_entries =
+        |it: &Process| it.holdings.secured(&it.replica.status(), has_timestamps, now) >= after;
     let counts = |it: &&Process| {
         it.lineage == leader.lineage
             && it.member.is_some_and(|it| leader.status.voter_members.contains(&it))
-            && world.machines[it.machine].twin.is_none()
+            && (world.machines[it.machine].twin.is_none() || has_entries(it))
             && !world.machines[it.machine].defects.is_disk_hung
             && !(it.id != leader.id
                 && has_hung(it)
                 && !seems_to_save(it)
                 && can_save_as_leader(world, leader))
     };
-    let voters = world.running(leader.shard).filter(counts);
+    let twins = world.running(leader.shard).filter_map(|it| world.machines[it.machine].twin);
+    let voters = world.running(leader.shard).chain(twins.map(|id| &world.lives[id])).filter(counts);
     // The cached status may not show a promotion yet.
     let statuses = voters.map(|it| (it, it.replica.status())).filter(|(_, status)| {
         !status.is_witness && status.member.is_some_and(|it| status.voter_members.contains(&it))
     });
-    let has_timestamps = world.shard_of(leader).has_timestamps;
     let databases: Vec<_> = statuses
         .map(|(it, status)| (it.me, it.holdings.secured(&status, has_timestamps, now)))
         .collect();
