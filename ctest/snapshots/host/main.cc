@@ -5,8 +5,8 @@
 // of Host::obey. The first line is read before setup2. Each line is answered with the state, as
 // JSON. The end of the input shuts the host down.
 //
-// With -DEARLIER_LIBRARY it builds against commit d8e1c2c, which has no pause callback and resumes
-// delivery while the callback of a cancelled save still runs.
+// With -DEARLIER_LIBRARY it builds against commit d8e1c2c, which has no pause callback. It resumes
+// delivery, and announces leadership, while the callback of a cancelled save still runs.
 #include <dlfcn.h>
 #include <mako_raft.h>
 #include <pthread.h>
