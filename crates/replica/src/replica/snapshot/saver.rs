@@ -276,7 +276,11 @@ impl Saver {
                     "the watermark does not advance; find out why the partition that `mako-raft \
                      status` names submits nothing"
                 }
-                _ if view.has_undecided_logs => "the accepted logs were not committed in time",
+                _ if view.has_undecided_logs => {
+                    // The shard was stalled without this pause too, so the next need not wait long.
+                    let reason = "the accepted logs were not committed in time";
+                    return self.fail_with_cost(reason, Cost::None, view, out);
+                }
                 _ if view.cursor.is_some() => "this replica is still replaying its backlog",
                 _ => "logs longer than raft.fragment_bytes overlapped the whole time",
             };

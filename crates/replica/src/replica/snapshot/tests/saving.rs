@@ -9,7 +9,7 @@ use crate::types::snapshot::{
     Advert, Draft, Job, Need, SaveMode, SaveProgress, SnapshotId, SnapshotTask, StoreTask,
 };
 
-use super::{at, drain, log_start, Action, Actions, FIRST, LEADER, SECOND};
+use super::{at, drain, log_start, Action, Actions, View, FIRST, LEADER, SECOND};
 
 fn able(ability: SaveAbility) -> Advert {
     Advert { ability, ..Advert::default() }
@@ -177,6 +177,18 @@ fn a_pending_save_waits_for_a_longer_pause_only_if_it_needs_one() {
         saver.poll(None, &at(due_ms), &mut out);
         assert!(saver.is_idle());
     }
+}
+
+#[test]
+fn a_pause_does_not_delay_the_next_save_if_the_shard_could_not_commit() {
+    let is_ready = [false, true].map(|has_undecided_logs| {
+        let (mut saver, mut out) = (Saver::new(0), Actions::default());
+        saver.request(at(0).applied, Basis::Paused, &at(0));
+        saver.poll(None, &View { has_undecided_logs, ..at(5_000) }, &mut out);
+        assert!(saver.is_idle());
+        saver.backoff().is_ready(at(6_000).now)
+    });
+    assert_eq!(is_ready, [false, true]);
 }
 
 #[test]
