@@ -3,10 +3,7 @@
 use super::notifier::PauseId;
 use crate::ids::Time;
 use crate::replica::timing::backoff::{Backoff, Cost};
-
-/// Queued logs restart the timeout only for this long after the request, since a host may keep
-/// submitting although its callback has returned.
-const DRAIN_MS_MAX: u64 = 20_000;
+use crate::replica::timing::DRAIN_MS_MAX;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Stage {
@@ -169,7 +166,8 @@ impl Pause {
     }
 
     /// A log has left the queues. A saturated shard needs longer than the timeout to take them all,
-    /// and the host would have to wait for that without a pause, too.
+    /// and the host would have to wait for that without a pause, too. The total is limited, since a
+    /// host may keep submitting although its callback has returned.
     pub(super) fn log_taken(&mut self, now: Time) {
         let is_draining = self.draining.is_some_and(|id| self.awaits(id));
         if is_draining && now.millis_since(self.requested_at) < DRAIN_MS_MAX {

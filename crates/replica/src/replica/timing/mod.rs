@@ -23,3 +23,7 @@ pub(super) mod own_progress;
 mod pace;
 pub(super) mod replay_meter;
 pub(super) mod round_trips;
+
+/// How long a transfer or a pause waits for queued logs in total. Full queues drain in seconds even
+/// between regions, and a submitter that waits for `raft.submit_wait_ms` has its log refused.
+pub(super) const DRAIN_MS_MAX: u64 = 20_000;

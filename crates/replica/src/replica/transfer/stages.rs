@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 
 use super::context::Target;
 use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
+use crate::replica::timing::DRAIN_MS_MAX;
 
 /// A drain that makes no progress for this time is given up, and submitters resume.
 const DRAIN_MS: u64 = 2_000;
-/// So is one that takes this long in total. Full queues drain in seconds even between regions, and
-/// a submitter that waits for `raft.submit_wait_ms` has its log refused.
-const DRAIN_MS_MAX: u64 = 20_000;
 /// On a slow link a drain gets this many round trips instead, if that is longer.
 const DRAIN_ROUND_TRIPS: u64 = 6;
 /// The first wait after a failed transfer. It doubles with each failure.
