@@ -1049,10 +1049,13 @@ mako_raft_status mako_raft_set_on_step_down(int32_t declaration);
 //
 // `pause` returns once the host's workers have stopped and have submitted everything that they
 // executed. Logs are still accepted meanwhile. If it takes longer than raft.pause_timeout_ms (5 s),
-// the transfer or save is cancelled. `resume` follows every `pause` once, even a late one, and at
-// the latest during mako_raft_shutdown or exit(). After a transfer it follows the announcement of
-// the step-down, so it must restart the workers only if this process still leads. Both run on the
-// thread of the election callback. No pause begins after mako_raft_pre_shutdown_step.
+// the transfer or save is cancelled. The pause also waits for the logs that are still queued. Outside
+// a cluster, each log that leaves the queues restarts the timeout, for up to 20 s in total.
+//
+// `resume` follows every `pause` once, even a late one, and at the latest during mako_raft_shutdown
+// or exit(). After a transfer it follows the announcement of the step-down, so it must restart the
+// workers only if this process still leads. Both run on the thread of the election callback. No
+// pause begins after mako_raft_pre_shutdown_step.
 //
 // Unless the host declares something else, this implies MAKO_RAFT_STEP_DOWN_RELOAD for a step-down
 // that was not planned, and is ignored whenever that declaration would be.
