@@ -2,6 +2,7 @@
 //!
 //! - `affinity.rs`: the cores on which a thread runs
 //! - `aligned.rs`: memory for direct I/O
+//! - `cache.rs`: prefetching
 //! - `cancel.rs`: threads that the host cancels
 //! - `descriptors.rs`: the numbers of open files and sockets
 //! - `exit.rs`: being the first to run when the process exits
@@ -20,6 +21,7 @@
 
 pub mod affinity;
 pub mod aligned;
+pub mod cache;
 pub mod cancel;
 pub mod descriptors;
 pub mod exit;

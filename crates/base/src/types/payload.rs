@@ -264,6 +264,11 @@ impl ChunkWriter {
         self.queued_bytes += log.len() + PER_LOG_BYTES;
     }
 
+    /// What has been encoded so far.
+    pub fn written(&self) -> &[u8] {
+        &self.buffer
+    }
+
     /// Encoded bytes so far, header included.
     pub fn len(&self) -> usize {
         self.buffer.len()

@@ -9,6 +9,7 @@ use super::compression::{Compressor, Job, LOG_BYTES_MIN};
 use crate::ids::PartitionId;
 use crate::memory::Slabs;
 use crate::replica::payload::{Chunk, ChunkWriter, Origin, PER_LOG_BYTES};
+use crate::sys::cache::prefetch_after;
 
 /// The limit for a chunk of short logs. At this size the cost per entry is negligible, and a longer
 /// chunk would only delay its first log.
@@ -65,7 +66,9 @@ impl Chunks {
             slabs.take()
         };
         let begin = || ChunkWriter::for_log(origin, partition, log, timestamp, allocate);
-        self.open.get_or_insert_with(begin).push_timed(log, timestamp);
+        let open = self.open.get_or_insert_with(begin);
+        open.push_timed(log, timestamp);
+        prefetch_after(open.written(), log.len());
     }
 
     /// Consecutive promises become one, so they need no limit of their own.
