@@ -70,11 +70,18 @@ pub enum Waited {
     TimedOut,
 }
 
+/// Increments a counter that has one writer at a time and wakes nobody, without a locked instruction.
+fn count_one(counter: &AtomicU64) -> u64 {
+    let count = counter.load(Ordering::Relaxed) + 1;
+    counter.store(count, Ordering::Release);
+    count
+}
+
 impl Ledger {
     /// The ticket of a log that is accepted now. Called under the intake's lock, before the log can be
     /// seen by anyone else, so `outstanding` is never negative.
     pub(in crate::runtime) fn accept(&self) -> u64 {
-        let ticket = self.accepted.fetch_add(1, Ordering::SeqCst) + 1;
+        let ticket = count_one(&self.accepted);
         self.times.accepts(ticket, || self.settled());
         ticket
     }
@@ -94,7 +101,7 @@ impl Ledger {
     }
 
     pub(in crate::runtime) fn add_replayed(&self) {
-        self.delivered_replayed.fetch_add(1, Ordering::Relaxed);
+        count_one(&self.delivered_replayed);
     }
 
     /// Lane: the callback has returned for one log of this run. Returns its ticket.
