@@ -100,6 +100,19 @@ impl MemberTable {
         self.annotate(&fence_key(lineage, process), u32::try_from(member.get()).ok());
     }
 
+    /// Records that `process` has had a seat in `lineage`, with a fence that refuses no member.
+    #[doc(hidden)]
+    pub fn set_seated(&mut self, process: ProcessId, lineage: u64) {
+        let key = fence_key(lineage, process);
+        self.annotate(&key, self.annotation(&key).or(Some(0)));
+    }
+
+    /// The table records that `process` has had a seat in the lineage that owns it.
+    #[doc(hidden)]
+    pub fn was_seated(&self, process: ProcessId) -> bool {
+        self.owner().and_then(|owner| self.annotation(&fence_key(owner.into(), process))).is_some()
+    }
+
     /// Whether another machine has replaced the incarnation of `process` that was started at the
     /// address with this digest, and has this member id in this lineage.
     pub fn has_replaced(

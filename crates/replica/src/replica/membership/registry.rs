@@ -293,6 +293,10 @@ fn annotated(
                 let [running_at, listed_at] =
                     [running_at, table.address_digest(id)].map(|it| it.map(|digest| digest as u32));
                 next.set_moving(id, running_at.or(table.move_source(id)).or(listed_at));
+                // It stops voting during the move, and would then look like a missing voter.
+                if view.is_successor && seated.is_some() {
+                    next.set_seated(id, view.lineage);
+                }
             }
             _ => next.set_placement(id, Some(Placement::Added)),
         }

@@ -153,7 +153,8 @@ pub fn check_one_at_a_time(
     for other in next.staying().filter(|it| it.is_voter() && it.name != change.name()) {
         let Some(its) = health.iter().find(|it| it.process == other.id) else { continue };
         let (name, was_added) = (&other.name, next.placement(other.id) == Some(Placement::Added));
-        if is_successor && !its.votes && !was_added {
+        let leaves_seat = next.unfinished_move(other.id) && next.was_seated(other.id);
+        if is_successor && !its.votes && !was_added && !leaves_seat {
             continue;
         }
         if next.unfinished_move(other.id) && !its.has_arrived(next) {

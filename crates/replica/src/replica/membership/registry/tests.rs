@@ -358,10 +358,33 @@ fn all_voters_that_a_forced_lineage_lacks_can_be_moved_at_once() {
     let (mut registry, mut view) = shard(3);
     view.is_successor = true;
     for member in &mut view.members[1..] {
-        *member = MemberHealth { votes: false, seat: None, is_reachable: false, ..*member };
+        *member = MemberHealth { is_configured: false, ..silent_learner(*member) };
     }
     commit(&mut registry, &update("p2"), &view);
     commit(&mut registry, &MemberChange::Update("p1".into(), at(8)), &view);
+}
+
+fn silent_learner(member: MemberHealth) -> MemberHealth {
+    MemberHealth { votes: false, seat: None, is_reachable: false, ..member }
+}
+
+#[test]
+fn voters_that_have_joined_a_forced_lineage_move_one_at_a_time() {
+    for had_vote in [true, false] {
+        let (mut registry, mut view) = shard(5);
+        view.is_successor = true;
+        if !had_vote {
+            view.members[4] = silent_learner(healthy(4));
+        }
+        commit(&mut registry, &update("p4"), &view);
+        let second = MemberChange::Update("p1".into(), at(8));
+        for is_configured in [false, true] {
+            view.members[4] = MemberHealth { is_configured, ..silent_learner(healthy(4)) };
+            assert_refused(&registry, &second, &view, "p4 has not joined");
+        }
+        view.members[4] = MemberHealth { address: Some(at(9).digest()), ..healthy(4) };
+        commit(&mut registry, &second, &view);
+    }
 }
 
 #[test]
