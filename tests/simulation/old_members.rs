@@ -114,6 +114,22 @@ fn a_restored_majority_yields_to_a_running_leader_that_it_knows_as_a_voter() -> 
 }
 
 #[test]
+fn restored_voters_yield_although_no_voter_that_they_know_is_on_the_other_side() -> Checked {
+    let mut world = restored(2, 3, true)?;
+    start_apart(&mut world, &[0, 1])?;
+    check_winner(&mut world, &[0, 1], &[2, 3, 4])?;
+    keep(&mut world, &[2, 3, 4])
+}
+
+#[test]
+fn a_restored_majority_yields_although_the_other_voter_that_it_knows_is_down() -> Checked {
+    let mut world = restored(3, 4, true)?;
+    world.close(2);
+    start_apart(&mut world, &[0, 1])?;
+    check_winner(&mut world, &[0, 1], &[3, 4, 5, 6])
+}
+
+#[test]
 fn the_status_is_never_0_while_the_two_sides_cannot_meet() -> Checked {
     let mut world = restored(1, 2, true)?;
     let paths = around(&world, &[0]);

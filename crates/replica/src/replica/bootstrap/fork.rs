@@ -62,11 +62,10 @@ impl Fork<'_> {
         introduction.history.as_ref()?.contradiction(&self.histories.table(self.node))
     }
 
-    /// Whether `process`, which is no peer, can make this member yield. A removed process has no say,
-    /// and a history with further voters learns of later members from those.
+    /// Whether `process`, which is no peer, can make this member yield. A removed process has no say.
+    /// A later member has, because every voter that this history knows may be down or an old copy too.
     pub fn heeds_stranger(&self, process: ProcessId) -> bool {
-        self.node.log().conf_state().voters == [self.node.id().get()]
-            && self.view.registry.current().is_some_and(|it| process.0 >= it.next_process)
+        self.view.registry.current().is_some_and(|it| process.0 >= it.next_process)
     }
 
     /// For the status.
