@@ -1,5 +1,6 @@
 //! Several shards of the bank, with transfers between them.
 
+use mako_raft::ids::Level;
 use mako_raft::shard::report::ClusterState;
 use mako_raft::types::cluster::{Exchange, Traffic};
 
@@ -16,7 +17,7 @@ use crate::sim::plan::{Feature, Plan, Profile, Request};
 use crate::sim::run::run_world;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
-use crate::sim::world::{MachineId, World};
+use crate::sim::world::{MachineId, Software, World};
 
 #[test]
 fn a_host_that_breaks_a_rule_is_found() {
@@ -115,6 +116,19 @@ fn leaders_move_if_a_link_loses_only_their_calls() -> Checked {
         world.run_ms(70_000)?;
         assert!(epoch(&world) == settled && !names_calls(&world), "seed {seed}");
     }
+    Ok(())
+}
+
+#[test]
+fn lost_calls_raise_no_alarm_between_leaders_without_channels() -> Checked {
+    let plan = bank(0, &[Feature::Cluster, Feature::Undo]);
+    let mut world = World::new(Plan { shards: 2, cross_permille: 500, ..plan }, Detail::Nothing);
+    (0..3).for_each(|it| world.machines[it].software = Software::at(Level::COMPRESSION));
+    (0..6).for_each(|it| world.start(it));
+    assert!(await_service(&mut world, 10_000)?);
+    set(&mut world, &both_ways(&[0, 1, 2], &[3, 4, 5]), Loss::Calls, true);
+    world.run_ms(8_000)?;
+    assert!(world.count(Count::FailedCall) >= 3 && !names_calls(&world));
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! The calls, reports and heartbeats between shards. They need both directions of their path.
 
-use mako_raft::types::cluster::{ClusterMessage, Heartbeat, Seal, ShardReport};
+use mako_raft::types::cluster::{ClusterMessage, Exchange, Heartbeat, Seal, ShardReport};
 
 use super::network::{Loss, SMALL_FRAME_BYTES};
 use super::{LifeId, MachineId, World};
@@ -47,9 +47,7 @@ pub(super) fn collect(world: &mut World, from: MachineId) -> Checked {
             for end in [from, call.to] {
                 world.machines[end].lost_call_us = Some(world.now());
             }
-            world.after(CHANNEL_FAILURE_US, move |world| {
-                world.ask(from, |it| it.cluster_exchange(exchange, Err("it was lost".to_owned())));
-            });
+            world.after(CHANNEL_FAILURE_US, move |world| fail_channel(world, from, exchange));
             continue;
         }
         // A call belongs to a connection, so it never reaches a later incarnation.
@@ -65,6 +63,13 @@ pub(super) fn collect(world: &mut World, from: MachineId) -> Checked {
         }
     }
     Ok(())
+}
+
+fn fail_channel(world: &mut World, machine: MachineId, exchange: Exchange) {
+    let bank = world.process(machine).and_then(|it| it.host.bank());
+    if bank.is_some_and(|it| it.teller.has_channels_to(exchange.shard)) {
+        world.ask(machine, |it| it.cluster_exchange(exchange, Err("it was lost".to_owned())));
+    }
 }
 
 fn deliver_call(world: &mut World, id: LifeId, call: Message) {

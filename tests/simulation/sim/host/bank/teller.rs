@@ -126,9 +126,17 @@ impl Teller {
         self.failed.is_some() || self.is_loaded
     }
 
+    /// Otherwise the host uses connections of its own, whose results the library does not see.
+    pub fn has_channels_to(&self, shard: u16) -> bool {
+        self.epoch.accepts_channels(shard.into())
+    }
+
     pub fn report_requests(&mut self, replica: &mut Replica) {
-        for (exchange, result) in self.exchanges.drain(..) {
-            replica.cluster_exchange(exchange, result);
+        replica.set_accepts_channels(true);
+        for (exchange, result) in std::mem::take(&mut self.exchanges) {
+            if self.has_channels_to(exchange.shard) {
+                replica.cluster_exchange(exchange, result);
+            }
         }
         if let Some(epoch) = self.failed.take() {
             replica.cluster_call_failed(epoch);
