@@ -9,6 +9,7 @@ mod bank;
 mod careless;
 mod checkpoints;
 mod cluster;
+mod crashes;
 mod dropped_links;
 mod grouped_syncs;
 mod histories;

@@ -227,14 +227,17 @@ impl Disk {
             );
             return Violation::new("what was synced survives a crash", text);
         }
-        // A later write may have cut the log's end off, and is then itself there with a later term.
-        if last < safe.last_index && same_term {
+        let last_term = found.and_then(|found| found.tail.last()).map_or(0, |entry| entry.term);
+        // An unsynced write may have replaced the end of the log. A later term or one of its
+        // entries shows that it has reached the disk.
+        let is_replaced =
+            last_term != safe.term_of(last) && self.written_term(last) == Some(last_term);
+        if last < safe.last_index && same_term && !is_replaced {
             let text = format!("p{process}: entries through {last} of {}", safe.last_index);
             return Violation::new("what was synced survives a crash", text);
         }
         let hard_state = found.map(|f| f.hard_state.clone()).unwrap_or_default();
         let lineage = found.map(|found| found.lineage.id);
-        let last_term = found.and_then(|found| found.tail.last()).map_or(0, |entry| entry.term);
         let reached = BTreeMap::from([(hard_state.term, last)]);
         let mut terms = std::mem::take(&mut self.written.terms);
         terms.split_off(&(last + 1));
