@@ -1,5 +1,7 @@
 //! Replicas return from copies that predate a change of members.
 
+use mako_raft::ids::{LogIndex, Term};
+
 use crate::script::{bank, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::faults::links::{around, block, unblock};
@@ -76,26 +78,50 @@ fn a_restored_founder_yields_although_its_file_lists_nobody_else() -> Checked {
     start_in_every_order(true)
 }
 
-/// The tables of terms then contradict each other only after the change of members.
-#[test]
-fn the_later_members_stay_although_they_have_skipped_the_term_of_the_copy() -> Checked {
-    let mut world = restored(1, 2, true)?;
-    let (term, paths) = (status(&world, 1).term, around(&world, &[1]));
-    step_until(&mut world, 10, |it| (1..3).any(|id| status(it, id).term > term));
-    block(&mut world, &paths);
+/// The later members have skipped the term that the copy will lead, and are stopped. Returns
+/// that term, and their commit index.
+fn skip_a_term(world: &mut World) -> Result<(Term, LogIndex), Violation> {
+    let (term, paths) = (status(world, 1).term, around(world, &[1]));
+    step_until(world, 10, |it| (1..3).any(|id| status(it, id).term > term));
+    block(world, &paths);
     world.run_ms(1_000)?;
     (1..3).for_each(|it| world.close(it));
-    unblock(&mut world, &paths);
+    unblock(world, &paths);
     (1..3).for_each(|it| world.start(it));
     world.expect("they elect a leader", |it| has_leader(it, &[1, 2]))?;
     world.run_ms(1_000)?;
-    let current = status(&world, 1);
+    let current = status(world, 1);
     assert!(current.term.0 > term.0 + 1, "{current:?}");
     (1..3).for_each(|it| world.close(it));
+    Ok((Term(term.0 + 1), current.commit))
+}
 
+/// The indexes of the two tables of terms then fit one history.
+#[test]
+fn a_copy_that_has_committed_little_in_a_skipped_term_yields() -> Checked {
+    for has_old_files in [true, false] {
+        let mut world = restored(1, 2, has_old_files)?;
+        let last = status(&world, 1).commit;
+        let (skipped, _) = skip_a_term(&mut world)?;
+        world.cx.has_load = false;
+        world.start(0);
+        world.run_ms(1_000)?;
+        let copy = status(&world, 0);
+        assert!(has_leader(&world, &[0]) && copy.term == skipped && copy.commit < last, "{copy:?}");
+        (1..3).for_each(|it| world.start(it));
+        world.expect("the copy yields", |it| is_excluded(it, 0))?;
+        check_winner(&mut world, &[0], &[1, 2])?;
+    }
+    Ok(())
+}
+
+#[test]
+fn the_later_members_stay_although_they_have_skipped_the_term_of_the_copy() -> Checked {
+    let mut world = restored(1, 2, true)?;
+    let (skipped, commit) = skip_a_term(&mut world)?;
     world.start(0);
-    world.expect("the copy overtakes them", |it| status(it, 0).commit > current.commit)?;
-    assert_eq!(status(&world, 0).term.0, term.0 + 1);
+    world.expect("the copy overtakes them", |it| status(it, 0).commit > commit)?;
+    assert_eq!(status(&world, 0).term, skipped);
     for id in 1..3 {
         world.start(id);
         world.run_ms(4_000)?;

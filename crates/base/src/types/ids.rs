@@ -80,6 +80,8 @@ impl Level {
     pub const OBSERVATIONS: Level = Level::HOST_FORMATS;
     /// Checkpoints that do not rewrite the entries after them.
     pub const LIGHT_CHECKPOINTS: Level = Level(11);
+    /// A history names the terms that it has skipped. This too concerns single links.
+    pub const SKIPPED_TERMS: Level = Level::LIGHT_CHECKPOINTS;
     /// Replay marks and shortcuts in an advert. They concern single links, so the shard need not be at this level.
     pub const REPLAY_TIMES: Level = Level::LIGHT_CHECKPOINTS;
 }

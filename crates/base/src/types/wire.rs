@@ -73,6 +73,8 @@ const WATERMARK_HOST: u8 = 1;
 const HOST_FORMAT: u8 = 2;
 /// Another one: the observations follow.
 const OBSERVATIONS: u8 = 4;
+/// Another one: the skipped terms of their history follow the observations.
+const SKIPPED_TERMS: u8 = 8;
 
 const ASK_STATE: u8 = 1;
 const STATE_BEGINS: u8 = 2;
@@ -324,6 +326,8 @@ impl Encoder {
                     let has_format = standing.host_format > 0;
                     let host = (WATERMARK_HOST * u8::from(standing.has_watermark)) | (HOST_FORMAT * u8::from(has_format));
                     let host = host | (OBSERVATIONS * u8::from(standing.observations.is_some()));
+                    let skipping = standing.observations.as_ref().map(|it| &it.history).filter(|it| it.has_skipped_terms());
+                    let host = host | (SKIPPED_TERMS * u8::from(skipping.is_some()));
                     if host != 0 {
                         w.tail.put_u8(host);
                     }
@@ -332,6 +336,9 @@ impl Encoder {
                     }
                     if let Some(observations) = &standing.observations {
                         observations.encode(w.tail);
+                    }
+                    if let Some(history) = skipping {
+                        history.encode_skipped(w.tail);
                     }
                     if standing.has_watermark {
                         standing.timestamp_limit.into_iter().for_each(|limit| w.tail.put_u64_le(limit));
@@ -637,6 +644,7 @@ pub fn encode_introduction(group: GroupId, introduction: &Introduction) -> Bytes
     let mut history = BytesMut::new();
     if let Some(terms) = &introduction.history {
         terms.encode(&mut history);
+        terms.encode_skipped(&mut history);
     }
     [&length(&standing)[..], &standing, &length(&table), &table, &history].concat().into()
 }
@@ -649,7 +657,10 @@ pub fn decode_introduction(body: Bytes) -> Result<(GroupId, Introduction), WireE
         return Err(WireError("an introduction without a bootstrap state"));
     };
     let table = Some(part()?).filter(|bytes| !bytes.is_empty()).map(MemberTable::decode).transpose()?;
-    let history = if r.rest().is_empty() { None } else { Some(TermTable::decode(&mut r)?) };
+    let mut history = if r.rest().is_empty() { None } else { Some(TermTable::decode(&mut r)?) };
+    if let Some(terms) = &mut history {
+        terms.decode_skipped(&mut r)?;
+    }
     Ok((group, Introduction { standing, table: table.map(Into::into), history }))
 }
 
@@ -673,7 +684,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             let (blank, is_witness) = (kind == BLANK_MEMBER, kind == WITNESS);
             let details = if r.rest().is_empty() { None } else { Some(Details::decode(&mut r)?) };
             let host = if r.rest().is_empty() { None } else { Some(r.u8()?) };
-            if host.is_some_and(|flags| flags == 0 || flags > (WATERMARK_HOST | HOST_FORMAT | OBSERVATIONS)) {
+            if host.is_some_and(|flags| flags == 0 || flags > (WATERMARK_HOST | HOST_FORMAT | OBSERVATIONS | SKIPPED_TERMS)) {
                 return Err(WireError("an unknown kind of host"));
             }
             let [has_watermark, has_format, has_observations] = [WATERMARK_HOST, HOST_FORMAT, OBSERVATIONS].map(|flag| host.unwrap_or(0) & flag != 0);
@@ -681,7 +692,15 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             if has_format && host_format == 0 {
                 return Err(WireError("a host format of 0"));
             }
-            let observations = if has_observations { Some(Observations::decode(&mut r)?.into()) } else { None };
+            let mut observations = if has_observations { Some(Observations::decode(&mut r)?) } else { None };
+            if host.unwrap_or(0) & SKIPPED_TERMS != 0 {
+                let history = &mut observations.as_mut().ok_or(WireError("skipped terms without a history"))?.history;
+                history.decode_skipped(&mut r)?;
+                if !history.has_skipped_terms() {
+                    return Err(WireError("an empty list of skipped terms"));
+                }
+            }
+            let observations = observations.map(Into::into);
             let timestamp_limit = if has_watermark && !r.rest().is_empty() { Some(r.u64()?) } else { None };
             PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details, has_watermark, timestamp_limit, host_format, observations })
         }

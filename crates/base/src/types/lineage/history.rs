@@ -3,6 +3,7 @@
 //! A majority that returns from old copies of its directories reuses indexes, and even terms. Two
 //! histories can differ only in where a term ends, or only in who led it, so replicas compare both.
 //! A table has only committed terms, so any disagreement proves that committed entries were lost.
+//! It may lack some, so it says explicitly which terms have no committed entry.
 
 use std::fmt;
 use std::str::FromStr;
@@ -26,12 +27,21 @@ pub struct TermStart {
     pub first: LogIndex,
     /// The [tag](crate::ids::RunId::tag) of its leader's incarnation, or 0 if that is not known.
     pub leader: u32,
+    /// At least this many terms directly before it have no committed entry.
+    pub skipped: u8,
 }
 
 impl TermStart {
+    /// A term of which it is not known yet whether it follows skipped ones.
+    pub fn new(term: Term, first: LogIndex, leader: u32) -> Self {
+        Self { term, first, leader, skipped: 0 }
+    }
+
     /// The entry that differs if another history has an entry of `term` at `index`.
     pub fn contradiction(&self, (term, index): (Term, LogIndex)) -> Option<LogIndex> {
-        ((index < self.first) != (term < self.term)).then(|| index.min(self.first))
+        let is_skipped = term < self.term && self.term.0 - term.0 <= self.skipped.into();
+        let is_misplaced = (index < self.first) != (term < self.term);
+        (is_skipped || is_misplaced).then(|| index.min(self.first))
     }
 }
 
@@ -68,6 +78,20 @@ impl TermTable {
         by_terms.chain(is_misplaced.then(|| index.min(last))).min()
     }
 
+    /// Whether any term is known to follow skipped ones.
+    pub fn has_skipped_terms(&self) -> bool {
+        self.terms.iter().any(|it| it.skipped > 0)
+    }
+
+    /// Release 0.5.0 cannot read these, so they are not part of [`Self::encode`].
+    pub(in crate::types) fn encode_skipped(&self, out: &mut BytesMut) {
+        out.extend(self.terms.iter().map(|it| it.skipped));
+    }
+
+    pub(in crate::types) fn decode_skipped(&mut self, rest: &mut Reader) -> Result<(), Malformed> {
+        self.terms.iter_mut().try_for_each(|it| rest.u8().map(|skipped| it.skipped = skipped))
+    }
+
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.commit.0 .0);
         out.put_u64_le(self.commit.1 .0);
@@ -82,7 +106,7 @@ impl TermTable {
     pub(in crate::types) fn decode(rest: &mut Reader) -> Result<Self, Malformed> {
         let commit = (Term(rest.u64()?), LogIndex(rest.u64()?));
         let terms = rest.list(TERM_BYTES, |it| {
-            Ok(TermStart { term: Term(it.u64()?), first: LogIndex(it.u64()?), leader: it.u32()? })
+            Ok(TermStart::new(Term(it.u64()?), LogIndex(it.u64()?), it.u32()?))
         })?;
         is_table(&terms).then_some(Self { terms, commit }).ok_or("an impossible table of terms")
     }
@@ -127,9 +151,12 @@ impl fmt::Display for HistoryRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = format!("lineage {:016x}\n", self.lineage);
         for (kind, terms) in [("term", &self.terms), ("uncommitted", &self.uncommitted)] {
-            for TermStart { term, first, leader } in terms {
+            for TermStart { term, first, leader, .. } in terms {
                 text += &format!("{kind} {term} first {first} leader {leader:08x}\n");
             }
+        }
+        for TermStart { term, skipped, .. } in self.terms.iter().filter(|it| it.skipped > 0) {
+            text += &format!("skipped {skipped} before {term}\n");
         }
         if let Some(LastChange { index, checksum }) = self.last_change {
             text += &format!("members {checksum:08x} since {index}\n");
@@ -159,11 +186,14 @@ impl FromStr for HistoryRecord {
                 [kind @ ("term" | "uncommitted"), term, "first", first, "leader", leader] => {
                     let terms =
                         if kind == "term" { &mut record.terms } else { &mut record.uncommitted };
-                    terms.push(TermStart {
-                        term: Term(number(term, 10)?),
-                        first: LogIndex(number(first, 10)?),
-                        leader: number(leader, 16)? as u32,
-                    });
+                    let (term, first) = (Term(number(term, 10)?), LogIndex(number(first, 10)?));
+                    terms.push(TermStart::new(term, first, number(leader, 16)? as u32));
+                }
+                ["skipped", count, "before", term] => {
+                    let term = Term(number(term, 10)?);
+                    if let Some(start) = record.terms.iter_mut().find(|it| it.term == term) {
+                        start.skipped = number(count, 10)?.try_into().unwrap_or(u8::MAX);
+                    }
                 }
                 ["members", checksum, "since", index] => {
                     record.last_change = Some(LastChange {
@@ -188,8 +218,7 @@ mod tests {
     use super::*;
 
     fn table(terms: &[(u64, u64, u32)], commit: u64) -> TermTable {
-        let start =
-            |&(term, first, leader)| TermStart { term: Term(term), first: LogIndex(first), leader };
+        let start = |&(term, first, leader)| TermStart::new(Term(term), LogIndex(first), leader);
         let terms: Vec<TermStart> = terms.iter().map(start).collect();
         TermTable { commit: (terms.last().map_or(Term(0), |it| it.term), LogIndex(commit)), terms }
     }
@@ -214,8 +243,20 @@ mod tests {
     }
 
     #[test]
+    fn a_missing_term_is_a_difference_only_if_it_is_known_to_be_skipped() {
+        let restored = table(&[(1, 1, 7), (2, 401, 8)], 450);
+        let mut current = table(&[(1, 1, 7), (4, 700, 9)], 800);
+        for (skipped, expected) in [(0, None), (1, None), (2, Some(LogIndex(401)))] {
+            current.terms[1].skipped = skipped;
+            let found = [restored.contradiction(&current), current.contradiction(&restored)];
+            assert_eq!(found, [expected; 2], "{skipped}");
+            assert_eq!(current.contradiction(&table(&[(1, 1, 7)], 699)), None);
+        }
+    }
+
+    #[test]
     fn a_record_is_read_back_unless_it_is_damaged() {
-        let record = HistoryRecord {
+        let mut record = HistoryRecord {
             lineage: 0xab,
             terms: table(&[(1, 1, 0), (4, 20, u32::MAX)], 30).terms,
             uncommitted: table(&[(6, 31, 9)], 30).terms,
@@ -223,6 +264,7 @@ mod tests {
             contradicted_at: Some(LogIndex(25)),
             has_failed_load: true,
         };
+        record.terms[1].skipped = 2;
         let text = record.to_string();
         assert_eq!(text.parse(), Ok(record));
         for damaged in [&text.replace("first 20", "first 21"), &text[..text.len() / 2], ""] {

@@ -76,27 +76,28 @@ impl Histories {
 
     /// The first entry of a term has been committed. It belongs to the leader that appended it here,
     /// because the present one's history may have the same term at the same index.
-    pub fn term_committed(&mut self, term: Term, first: LogIndex) {
+    pub fn term_committed(&mut self, term: Term, first: LogIndex, node: &Node) {
         let uncommitted = &mut self.record.uncommitted;
         let known = uncommitted.iter().find(|it| (it.term, it.first) == (term, first)).copied();
         uncommitted.retain(|it| it.term > term);
-        self.term_began(known.unwrap_or(TermStart { term, first, leader: 0 }));
+        let previous = node.term_at(LogIndex(first.0.saturating_sub(1)));
+        let skipped = previous.map_or(0, |it| term.0.saturating_sub(it.0).saturating_sub(1));
+        let (leader, skipped) = (known.map_or(0, |it| it.leader), skipped.try_into());
+        self.term_began(TermStart { term, first, leader, skipped: skipped.unwrap_or(u8::MAX) });
     }
 
-    fn term_began(&mut self, start: TermStart) {
+    fn term_began(&mut self, mut start: TermStart) {
         let terms = &mut self.record.terms;
-        let adds_nothing = |it: &TermStart| {
-            (it.term, it.first) == (start.term, start.first)
-                && (it.leader != 0 || start.leader == 0)
-        };
-        if terms.iter().any(adds_nothing) || terms.len() == TERMS_MAX && start.term < terms[0].term
-        {
+        let known = terms.iter().find(|it| (it.term, it.first) == (start.term, start.first));
+        if let Some(known) = known {
+            start.leader = if known.leader == 0 { start.leader } else { known.leader };
+            start.skipped = start.skipped.max(known.skipped);
+        }
+        if known == Some(&start) || terms.len() == TERMS_MAX && start.term < terms[0].term {
             return;
         }
-        terms.retain(|it| {
-            it.term != start.term && it.contradiction((start.term, start.first)).is_none()
-        });
-        terms.retain(|it| it.first != start.first);
+        let allows = |a: &TermStart, b: &TermStart| a.contradiction((b.term, b.first)).is_none();
+        terms.retain(|it| it.term != start.term && allows(it, &start) && allows(&start, it));
         terms.insert(terms.partition_point(|it| it.term < start.term), start);
         terms.drain(..terms.len().saturating_sub(TERMS_MAX));
         (self.is_unsaved, self.has_new_terms) = (true, true);
@@ -175,7 +176,7 @@ impl Histories {
             it.first <= node.commit_index() && node.term_at(it.first) == Some(it.term)
         };
         while let Some(&start) = self.record.uncommitted.iter().find(is_committed) {
-            self.term_committed(start.term, start.first);
+            self.term_committed(start.term, start.first, node);
         }
         let own = self.table(node);
         self.foreign_snapshot = self.snapshot.as_ref().and_then(|(id, table)| {
@@ -278,14 +279,11 @@ mod tests {
     fn a_term_belongs_to_a_leader_only_at_the_index_where_that_began_it() {
         let mut histories = Histories::default();
         for term in [4, 6] {
-            histories.term_appended(TermStart {
-                term: Term(term),
-                first: LogIndex(10 * term),
-                leader: 7,
-            });
+            histories.term_appended(TermStart::new(Term(term), LogIndex(10 * term), 7));
         }
+        let node = World::new(0).lone_leader();
         for (term, first) in [(4, 40), (5, 50), (6, 61)] {
-            histories.term_committed(Term(term), LogIndex(first));
+            histories.term_committed(Term(term), LogIndex(first), &node);
         }
         let leaders: Vec<_> = histories.record.terms.iter().map(|it| it.leader).collect();
         assert_eq!(leaders, [7, 0, 0]);
@@ -293,8 +291,7 @@ mod tests {
 
     #[test]
     fn the_latest_terms_are_kept_and_a_replay_changes_nothing() {
-        let start =
-            |term, leader| TermStart { term: Term(term), first: LogIndex(10 * term), leader };
+        let start = |term, leader| TermStart::new(Term(term), LogIndex(10 * term), leader);
         let (mut histories, terms) = (Histories::default(), 1..=TERMS_MAX as u64 + 5);
         for leader in [0, 7] {
             terms.clone().for_each(|term| histories.term_began(start(term, leader)));

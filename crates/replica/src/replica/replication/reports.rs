@@ -1,6 +1,8 @@
 //! When a replica tells its peers about its progress: a report with each heartbeat between the
 //! leader and its followers, and the standing to all.
 
+use std::sync::Arc;
+
 use crate::ids::{Level, LogIndex, ProcessId, Time};
 use crate::replica::config::STANDING_MS;
 use crate::replica::logs::dispatcher::Dispatcher;
@@ -172,6 +174,11 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
             standing.host_format = 0;
         }
         standing.observations.take_if(|_| !levels.is_some_and(|it| it.know(Level::OBSERVATIONS)));
+        let is_earlier = !levels.is_some_and(|it| it.know(Level::SKIPPED_TERMS));
+        if let Some(observations) = standing.observations.as_mut().filter(|_| is_earlier) {
+            let terms = &mut Arc::make_mut(observations).history.terms;
+            terms.iter_mut().for_each(|it| it.skipped = 0);
+        }
     }
     if let PeerMessage::Report(report) = message {
         report.judgement.take_if(|_| !levels.is_some_and(|it| it.know(Level::OBSERVATIONS)));
@@ -192,8 +199,37 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::Levels;
+    use crate::ids::{GroupId, Levels, Term};
     use crate::replica::membership::fixture::{lineage, member, standing, World};
+    use crate::types::introduction::Details;
+    use crate::types::lineage::history::{TermStart, TermTable};
+    use crate::types::message::{Observations, Standing};
+    use crate::types::wire;
+
+    #[test]
+    fn only_a_peer_of_level_11_is_told_about_skipped_terms() {
+        let with = |skipped| {
+            let terms = vec![TermStart { term: Term(5), first: LogIndex(9), leader: 7, skipped }];
+            let history = TermTable { terms, commit: (Term(5), LogIndex(9)) };
+            PeerMessage::Standing(Standing {
+                details: Some(Details::default()),
+                observations: Some(Arc::new(Observations { history, ..Observations::default() })),
+                has_watermark: true,
+                timestamp_limit: Some(99),
+                ..Standing::default()
+            })
+        };
+        let mut world = World::new(1);
+        world.connect(0, standing(None));
+        let peer = world.peers.connected_mut(ProcessId(0)).unwrap();
+        for (max, skipped) in [(Level::OBSERVATIONS, 0), (Level::SKIPPED_TERMS, 3)] {
+            peer.levels = Some(Levels { min: Level(0), max });
+            let mut message = with(3);
+            downgrade(&mut message, Some(peer));
+            let frame = wire::encode(GroupId(0), &message).joined();
+            assert_eq!(wire::decode(frame.into()), Ok((GroupId(0), with(skipped))));
+        }
+    }
 
     #[test]
     fn a_follower_reports_with_each_heartbeat_and_at_once_if_its_credit_ends_or_returns() {

@@ -22,7 +22,9 @@ impl Replica {
                     || self.leading.as_ref().is_some_and(|it| it.first_index() == first),
                 "the election was not observed before its first entry"
             );
-            self.histories.term_committed(term, first);
+            if let Some(node) = self.phase.node() {
+                self.histories.term_committed(term, first, node);
+            }
         }
         is_new
     }
@@ -35,7 +37,7 @@ impl Replica {
         // A term begins with an empty entry, so two histories can differ only if it has another.
         let Some(first) = of_term.skip(1).last() else { return };
         if let Some(run) = self.peers.get(leader).and_then(|it| it.run) {
-            self.histories.term_appended(TermStart { term, first, leader: run.tag() });
+            self.histories.term_appended(TermStart::new(term, first, run.tag()));
             self.store_history();
         }
     }

@@ -71,7 +71,7 @@ impl Replica {
                     }
                     let leading = Leading::new(node, self.dispatcher.processed_index(), now);
                     let (first, leader) = (leading.first_index(), self.config.run.tag());
-                    self.histories.term_appended(TermStart { term: node.term(), first, leader });
+                    self.histories.term_appended(TermStart::new(node.term(), first, leader));
                     leading
                 });
                 RaftView::Leading { since: leading.first_index() }
