@@ -5,6 +5,7 @@ use mako_raft::replica::output::WaitsFor;
 use crate::script::{process, serving, status, step_until};
 use crate::sim::checks::backlog::IS_BOUNDED;
 use crate::sim::checks::Checked;
+use crate::sim::operator::prefer;
 use crate::sim::plan::Feature::{Discovery, Overload, SavesAsLeader, Snapshots};
 use crate::sim::plan::Plan;
 use crate::sim::world::{MachineId, World};
@@ -84,6 +85,25 @@ fn the_quickest_follower_sets_the_pace() -> Checked {
     assert!(accepted_in(&mut world, 2_000) > 340);
     assert_eq!(status(&world, 0).backlog_cause, Some(WaitsFor::SlowMember));
     assert_prompt_failover(&mut world);
+    Ok(())
+}
+
+/// The transfer begins as soon as the target counts as caught up, so its backlog is the longest
+/// that the leader accepts.
+#[test]
+fn a_busy_target_that_has_just_caught_up_keeps_the_leadership() -> Checked {
+    let mut plan = Plan { overload_burst: 4, ..plan(0, 1) };
+    plan.timing.election_ms = 2_000;
+    let busy_us = 700_000 * plan.partitions as u64;
+    let mut world = serving(plan)?;
+    let log_us = busy_us / accepted_in(&mut world, 1_000);
+    world.machines[1].defects.log_us = Some(10 * log_us);
+    world.run_ms(3_000)?;
+    world.machines[1].defects.log_us = Some(log_us);
+    let term = status(&world, 0).term;
+    assert!(prefer(&mut world, 0, Some(1)));
+    step_until(&mut world, 10_000, |it| status(it, 1).is_announced);
+    assert_eq!(status(&world, 1).term.0, term.0 + 1);
     Ok(())
 }
 

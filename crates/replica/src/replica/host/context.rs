@@ -25,6 +25,8 @@ pub struct OwnTerm {
     pub led_ms: u64,
     /// The last entry that the apply workers had processed at the election.
     pub processed_at_election: LogIndex,
+    /// The previous leader has passed leadership to this member.
+    pub is_transfer: bool,
 }
 
 /// A read-only view of the replica.

@@ -452,9 +452,13 @@ impl<'a> Impediments<'a> {
         let done = processed.saturating_sub(leading.processed_at_election.0);
         let left = leading.first_index.0.saturating_sub(processed);
         let transfer_ms = self.view.shard.at_least_round_trips(TRANSFER_ROUND_TRIPS, TRANSFER_MS);
+        // The target of a transfer may be an election timeout behind, and the rate is only a sample.
+        // With a lower limit, it would return leadership as often as it got it.
+        let accepted_ms = if leading.is_transfer { 2 * self.view.shard.election_ms } else { 0 };
         leading.led_ms >= RATE_SAMPLE_MS
             && done > 0
-            && left.saturating_mul(leading.led_ms) > done.saturating_mul(transfer_ms)
+            && left.saturating_mul(leading.led_ms)
+                > done.saturating_mul(transfer_ms.max(accepted_ms))
     }
 
     /// The effects of the impediments that apply, among those with a relevant effect.

@@ -32,6 +32,7 @@ macro_rules! host_view {
                 first_index: it.first_index(),
                 led_ms: it.led_ms($replica.now()),
                 processed_at_election: it.processed_at_election(),
+                is_transfer: $replica.election.is_transfer(it.term()),
             }),
             dispatcher: &$replica.dispatcher,
             outbox: &$replica.outbox,
