@@ -201,7 +201,7 @@ impl FileSystem for RealFiles {
         }
         file.set_len(0).map_err(LockError::Io)?;
         writeln!(file, "{}", std::process::id()).map_err(LockError::Io)?;
-        Ok(Box::new(RealLock { _directory: directory, _file: file }))
+        Ok(Box::new(RealLock { directory, file, owner: std::process::id() }))
     }
 
     fn open_directory(&self, directory: &Path) -> io::Result<Box<dyn OpenDirectory>> {
@@ -312,11 +312,24 @@ pub(super) fn list(directory: &File) -> io::Result<Vec<String>> {
 
 /// flock(2): released by the kernel when the process ends, however it ends.
 struct RealLock {
-    _directory: File,
-    _file: File,
+    directory: File,
+    file: File,
+    /// The process that took the lock. A forked child must not release it.
+    owner: u32,
 }
 
 impl LockGuard for RealLock {}
+
+impl Drop for RealLock {
+    /// Closing is not enough, because a program that the host is starting has copies of the descriptors until its `exec`.
+    fn drop(&mut self) {
+        if self.owner == std::process::id() {
+            for file in [&self.file, &self.directory] {
+                let _ = rustix::fs::flock(file, FlockOperation::Unlock);
+            }
+        }
+    }
+}
 
 struct RealFile {
     file: File,
@@ -497,4 +510,25 @@ fn write_group(file: &File, group: &[IoSlice<'_>], offset: u64) -> io::Result<u6
         at += length;
     }
     Ok(total)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_its_owner_releases_a_lock_whose_descriptors_have_copies() {
+        let lock = |file: &File| rustix::fs::flock(file, FlockOperation::NonBlockingLockExclusive);
+        for (owner, is_released) in [(std::process::id(), true), (0, false)] {
+            let root = tempfile::tempdir().unwrap();
+            let path = root.path().join("LOCK");
+            let held = RealLock { directory: File::open(root.path()).unwrap(), file: File::create(&path).unwrap(), owner };
+            let _copies = [&held.directory, &held.file].map(|file| {
+                lock(file).unwrap();
+                file.try_clone().unwrap()
+            });
+            drop(held);
+            assert_eq!([root.path(), &path].map(|it| lock(&File::open(it).unwrap()).is_ok()), [is_released; 2]);
+        }
+    }
 }
