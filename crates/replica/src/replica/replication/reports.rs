@@ -175,9 +175,9 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
         }
         standing.observations.take_if(|_| !levels.is_some_and(|it| it.know(Level::OBSERVATIONS)));
         let is_earlier = !levels.is_some_and(|it| it.know(Level::SKIPPED_TERMS));
-        if let Some(observations) = standing.observations.as_mut().filter(|_| is_earlier) {
-            let terms = &mut Arc::make_mut(observations).history.terms;
-            terms.iter_mut().for_each(|it| it.skipped = 0);
+        let observations = standing.observations.as_mut();
+        if let Some(it) = observations.filter(|it| is_earlier && it.history.has_skipped_terms()) {
+            Arc::make_mut(it).history.forget_skipped_terms();
         }
     }
     if let PeerMessage::Report(report) = message {
