@@ -126,7 +126,7 @@ impl Teller {
         self.failed.is_some() || self.is_loaded
     }
 
-    /// Otherwise the host uses connections of its own, whose results the library does not see.
+    /// Whether calls to that shard use channels. The library sees the results of no other calls.
     pub fn has_channels_to(&self, shard: u16) -> bool {
         self.epoch.accepts_channels(shard.into())
     }
