@@ -4,9 +4,9 @@ use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::WaitsFor;
 use mako_raft::types::assessment::Shortfall;
 use mako_raft::types::digest::CheckVerdict;
-use mako_raft::types::snapshot::DatabaseState;
+use mako_raft::types::snapshot::{DatabaseState, RequestState};
 
-use crate::script::{bank, process, serving, status};
+use crate::script::{bank, compacted, process, serving, status};
 use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{Checked, Violation};
@@ -129,6 +129,25 @@ fn failed_saves_prevent_trimming_and_status_0_until_a_retry_succeeds() -> Checke
     world.machines.iter_mut().for_each(|it| it.defects.saves_fail = false);
     world.expect("the saves are retried", |it| status(it, 0).snapshot.sources == 3)?;
     world.expect("the status returns to 0", |it| is_zero(it, 0))
+}
+
+/// The only follower has led, so it saves only as a last resort.
+#[test]
+fn a_failed_save_that_is_not_repeated_leaves_no_alarm() -> Checked {
+    let mut world = compacted(Plan::fixed(0, &[Feature::Snapshots]))?;
+    operator::prefer(&mut world, 0, Some(1));
+    world.expect("the transfer succeeds", |it| it.executing(0) == Some(1) && is_zero(it, 0))?;
+    assert!(world.poll(60_000, |it| (0..3).all(|id| status(it, id).snapshot.stored.is_none()))?);
+    world.kill(2, "crash");
+    world.machines[0].defects.saves_fail = true;
+    request_snapshot(&mut world, 1)?;
+    world
+        .expect("a needed save has failed", |it| shortfall(it, 0) == Some(Shortfall::CannotSave))?;
+    let has_ended =
+        |it: &mut World| matches!(status(it, 1).snapshot.request, RequestState::Failed(_));
+    assert!(world.poll(60_000, has_ended)?);
+    world.machines[0].defects.saves_fail = false;
+    world.expect("the follower counts again", |it| shortfall(it, 0).is_none())
 }
 
 #[test]

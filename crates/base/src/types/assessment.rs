@@ -60,7 +60,7 @@ pub struct VoterFacts {
     pub awaits_reload: bool,
     /// The leader's host has a watermark and this one has none, so a takeover would stop it.
     pub lacks_watermark: bool,
-    /// Its last save failed, and the shard has too few other snapshot sources.
+    /// Its last save failed and will be repeated, and the shard has too few other snapshot sources.
     pub cannot_save: bool,
     /// The first of its own impediments that keeps it from counting.
     pub impediment: Option<Shortfall>,

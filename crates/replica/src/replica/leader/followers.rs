@@ -27,8 +27,8 @@ pub struct Followers<'a> {
     pub leading: &'a Leading,
     /// What they have advertised about their snapshots.
     pub sources: &'a Sources,
-    /// The leader's own.
-    pub has_failed_save: bool,
+    /// The replicas, including the leader, whose last save has failed and will be repeated.
+    pub failing_savers: Vec<ProcessId>,
     /// The replicas that could provide a snapshot, if a lost replica would need one.
     pub snapshot_sources: Option<usize>,
     /// See [`crate::replica::logs::retention::Retention::droppable`].
@@ -341,10 +341,7 @@ impl Followers<'_> {
     fn judge_sources(&self, facts: &mut [VoterFacts], tolerated: usize) {
         if self.snapshot_sources.is_some_and(|sources| sources <= tolerated) {
             for voter in facts {
-                voter.cannot_save = match self.sources.get(voter.process) {
-                    Some(advert) => advert.has_failed_save,
-                    None => voter.process == self.view.config.me && self.has_failed_save,
-                };
+                voter.cannot_save = self.failing_savers.contains(&voter.process);
             }
         }
     }

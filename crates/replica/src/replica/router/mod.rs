@@ -337,17 +337,21 @@ impl Replica {
             (self.node().filter(|node| node.is_leader())?, self.leading.as_ref()?);
         let (sources, droppable) = (self.snapshots.sources(), self.retention.droppable());
         let (health, has_stalled_disk) = (self.health(), self.has_stalled_disk());
-        let has_failed_save = self.policy().saver.has_failed();
-        // The number matters only after a failure, and is costly to count.
-        let snapshot_sources = (has_failed_save || sources.any(|its| its.has_failed_save))
-            .then(|| self.policy().sources_for_rebuild(&self.snapshot_view()))
-            .flatten();
+        let policy = self.policy();
+        // These matter only after a failure, and are costly to compute.
+        let (failing_savers, snapshot_sources) =
+            if policy.saver.has_failed() || sources.any(|its| its.has_failed_save) {
+                let view = self.snapshot_view();
+                (policy.failing_savers(&view), policy.sources_for_rebuild(&view))
+            } else {
+                (Vec::new(), None)
+            };
         Some(Followers {
             view: self.view(),
             node,
             leading,
             sources,
-            has_failed_save,
+            failing_savers,
             snapshot_sources,
             droppable,
             health,

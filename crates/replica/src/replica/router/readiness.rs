@@ -108,10 +108,16 @@ impl Replica {
             is_drained: false,
             lacks_watermark: !self.host.uses_watermark()
                 && self.leader_process().and_then(|it| view.has_watermark(it)) == Some(true),
-            cannot_save: self.policy().saver.has_failed() && self.has_too_few_sources(),
+            cannot_save: self.is_failing_to_save() && self.has_too_few_sources(),
             health,
         };
         facts.shortfall()
+    }
+
+    fn is_failing_to_save(&self) -> bool {
+        let policy = self.policy();
+        policy.saver.has_failed()
+            && policy.failing_savers(&self.snapshot_view()).contains(&self.config.me)
     }
 
     fn has_too_few_sources(&self) -> bool {

@@ -80,6 +80,17 @@ impl Policy<'_> {
         is_due.then_some((view.applied, SaveAbility::Now))
     }
 
+    /// The connected replicas, including this one, whose last save has failed and will be repeated.
+    /// Only a clean database is saved again without a need, so nothing else could end the alarm.
+    pub fn failing_savers(&self, view: &View) -> Vec<ProcessId> {
+        let (own, is_needed) = (self.advert(view), self.has_unmet_need(view));
+        let is_failing = |its: &Advert| {
+            its.has_failed_save && (is_needed || its.database == DatabaseState::Clean)
+        };
+        let adverts = self.sources.all().chain([(view.me, &own)]);
+        adverts.filter(|(_, its)| is_failing(its)).map(|(process, _)| process).collect()
+    }
+
     pub(super) fn saves_alone(&self, view: &View) -> bool {
         self.doubt().saves_alone(view) && !self.is_recovering(view)
     }
