@@ -300,6 +300,39 @@ fn the_shutdown_of_an_idle_leader_waits_until_its_seal_is_committed() -> Checked
 }
 
 #[test]
+fn the_shutdown_of_a_leader_waits_until_no_other_shard_calls_it() -> Checked {
+    let mut world = gathered(0, &[])?;
+    world.cx.has_load = false;
+    world.run_ms(1_000)?;
+    let caller = process(&world, 3).id;
+    world.freeze(caller);
+    world.with(0, |threads, _| threads.shut_down());
+    world.run_ms(200)?;
+    assert!(process(&world, 0).is_draining() && !process(&world, 0).is_announced());
+    assert_eq!(status(&world, 0).commit, status(&world, 0).last);
+    assert!(!process(&world, 0).replica.has_decided_all());
+    world.thaw(caller);
+    let waited_ms = step_until(&mut world, 1_000, |it| process(it, 0).replica.has_decided_all());
+    assert!(waited_ms < 200 && !process(&world, 3).is_announced(), "{waited_ms} ms");
+    Ok(())
+}
+
+#[test]
+fn the_shutdown_of_a_leader_does_not_wait_for_a_shard_that_has_failed() -> Checked {
+    let mut world = gathered(0, &[])?;
+    world.cx.has_load = false;
+    world.run_ms(1_000)?;
+    world.with(0, |threads, _| threads.shut_down());
+    (3..6).for_each(|machine| world.kill(machine, "crash"));
+    let waited_ms = step_until(&mut world, 1_000, |it| {
+        let leader = process(it, 0);
+        leader.is_draining() && !leader.is_announced() && leader.replica.has_decided_all()
+    });
+    assert!(waited_ms < 1_500, "{waited_ms} ms");
+    Ok(())
+}
+
+#[test]
 fn a_shutdown_that_overtakes_the_pause_for_a_seal_drops_nothing() -> Checked {
     for seed in 0..4 {
         let mut world = gathered(seed, &[])?;

@@ -241,6 +241,15 @@ impl Cluster {
         matches!(self.stage, Stage::Running(_)) && !self.reports.has_expired(shard, now)
     }
 
+    /// Another shard still executes this shard's epoch, so its host may call this one.
+    pub fn has_caller(&self, now: Time) -> bool {
+        let Some(own) = self.reports.own() else { return false };
+        let others = (0..self.place.shards).filter(|&shard| shard != self.place.shard);
+        others
+            .filter_map(|shard| self.fresh_report(shard, now))
+            .any(|it| it.executes && it.opening == own.opening)
+    }
+
     pub fn last_report(&self, shard: u16) -> Option<&ShardReport> {
         self.reports.known().find(|&(it, _)| it == shard).map(|(_, report)| report)
     }

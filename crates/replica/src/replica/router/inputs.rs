@@ -507,13 +507,16 @@ impl Replica {
         self.out.writes.extend(self.phase.node_mut().and_then(|node| node.commit_write()));
     }
 
-    /// Whether a shutdown has nothing left to commit. Even an idle leader in a cluster waits for its
-    /// seal, because its successor's takeover would drop the other shards' transactions.
+    /// Whether a shutdown has nothing left to wait for. Even an idle leader in a cluster waits for
+    /// its seal, because its successor's takeover would drop the other shards' transactions. It also
+    /// waits until their hosts have stopped, because a call that fails would have the same effect.
     pub fn has_decided_all(&self) -> bool {
         let awaits_seal = self.leads()
             && self.cluster_epoch().is_some()
             && self.host.takeover() > self.node().map(Node::commit_index);
-        self.undecided_logs() == 0 && !awaits_seal
+        let may_be_called = self.leads()
+            && self.cluster.as_deref().is_some_and(|it| it.has_caller(self.clock.moment()));
+        self.undecided_logs() == 0 && !awaits_seal && !may_be_called
     }
 
     /// Whether the undecided logs can no longer be committed, so that waiting for them is useless.
