@@ -78,6 +78,24 @@ fn a_restored_founder_yields_although_its_file_lists_nobody_else() -> Checked {
     start_in_every_order(true)
 }
 
+/// The copy leads the same term from the same index, so only the leaders differ.
+#[test]
+fn a_member_that_crashed_just_after_joining_notices_a_copy() -> Checked {
+    for delay_ms in (0..500).step_by(100) {
+        let mut world = serving(Plan { voters: 1, ..bank(0, &[Disks]) })?;
+        world.close(0);
+        let copies = Copies::take(&world, &[0]);
+        world.start(0);
+        world.run_ms(1_000 + delay_ms)?;
+        assert!(add_voter(&mut world, 0)?);
+        world.kill(1, "crash");
+        copies.restore(&mut world, true);
+        (0..2).for_each(|it| world.start(it));
+        world.expect("the status names both sides", |it| to_back_up(it, 0).len() == 2)?;
+    }
+    Ok(())
+}
+
 /// The later members have skipped the term that the copy will lead, and are stopped. Returns
 /// that term, and their commit index.
 fn skip_a_term(world: &mut World) -> Result<(Term, LogIndex), Violation> {

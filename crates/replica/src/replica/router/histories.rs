@@ -12,6 +12,17 @@ use crate::types::introduction::Introduction;
 use crate::types::lineage::history::{TermStart, TermTable};
 
 impl Replica {
+    /// Takes the tables that the members have sent before this process joined them. Only the
+    /// leader's table tells who has appended the entries that arrive already committed.
+    pub(super) fn enter_history(&mut self, lineage: u64) {
+        self.histories.enter(lineage);
+        let members = self.peers.connected().filter(|(_, it)| it.member_in(lineage).is_some());
+        for (process, peer) in members {
+            let observations = peer.standing.as_ref().and_then(|it| it.observations.as_ref());
+            self.histories.set_peer(process, observations.map(|it| &it.history));
+        }
+    }
+
     /// Called before each committed entry is applied. Returns whether it begins a term.
     pub(super) fn note_term(&mut self, entry: &Entry) -> bool {
         let (term, first) = (Term(entry.term), LogIndex(entry.index));

@@ -95,7 +95,7 @@ impl Replica {
 
     fn become_member(&mut self, node: Node) {
         self.out.events.push(Event::Joined { lineage: node.lineage().id, member: node.id() });
-        self.histories.enter(node.lineage().id);
+        self.enter_history(node.lineage().id);
         self.phase = Phase::Member(Box::new(node));
         self.claim_member_table();
         self.draw_timeout();
