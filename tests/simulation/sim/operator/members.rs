@@ -130,7 +130,19 @@ fn is_needed(world: &World, old: MachineId) -> bool {
         world.machines[it].name == *name && !world.process(it).is_some_and(Process::has_seat)
     };
     world.cx.shards[shard].members.iter().any(lacks_seat)
-        && world.process(old).is_some_and(|it| !may_lose(world, it.id))
+        && world.process(old).is_some_and(|it| !may_lose(world, it.id) && !stays_learner(world, it))
+}
+
+/// A sole voter does not promote a newcomer that has been moved. That process keeps the seat until
+/// it is stopped, as the manual says.
+fn stays_learner(world: &World, moved: &Process) -> bool {
+    world.leader(moved.shard).is_some_and(|leader| {
+        let status = leader.replica.status();
+        status.voters == [leader.me]
+            && status.learners.contains(&moved.me)
+            && !status.changing_members
+            && leader.table.get(moved.me).is_some_and(|it| it.address != address_of(moved.machine))
+    })
 }
 
 /// Starts a new machine. One that replaces another may get its directory, or start beside it.
