@@ -369,6 +369,24 @@ fn a_failover_does_not_wait_for_a_member_that_was_already_disconnected() -> Chec
 }
 
 #[test]
+fn a_failover_does_not_wait_for_a_frozen_member_that_is_still_connected() -> Checked {
+    let mut plan = Plan { voters: 5, ..bank(0, &[SmallLog]) };
+    (plan.timing.slow_member_ms, plan.timing.absent_ms) = (10_000, 60_000);
+    (plan.load.gap_us, plan.limits.log_memory_bytes) = (40_000, 32 << 10);
+    let mut world = serving(plan)?;
+    world.run_ms(3_000)?;
+    let frozen = process(&world, 4).id;
+    world.freeze(frozen);
+    world.run_ms(3_000)?;
+    world.kill(0, "crash");
+    world.run_ms(2_000)?;
+    let successor = world.leader(0).expect("three of five voters remain");
+    assert!(successor.status.connected.contains(&ProcessId(4)));
+    assert_eq!(seconds_served(&mut world, 5)?, 5);
+    Ok(())
+}
+
+#[test]
 fn a_leader_whose_links_have_all_stalled_steps_down_and_gives_up_no_database() -> Checked {
     let features = Plan::fixed(0, &[SmallLog]).features;
     let mut world = compacted(Plan { features, ..bank(0, &[]) })?;

@@ -170,7 +170,9 @@ impl Followers<'_> {
             true => view.election_ms,
             false => view.config.timing.slow_member_ms,
         };
-        has_vanished || peer.run.is_none() && is_silent_for(led_ms + limit_ms())
+        // A frozen member keeps its links open, and followers send each other little but standings.
+        let least_ms = if peer.run.is_some() { view.link_silence_ms() } else { 0 };
+        has_vanished || is_silent_for(led_ms + limit_ms().max(least_ms))
     }
 
     fn is_predecessor_silent(&self) -> bool {

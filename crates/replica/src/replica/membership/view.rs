@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::ids::{Level, Levels, LogIndex, MemberId, ProcessId, Time};
-use crate::replica::config::ReplicaConfig;
+use crate::replica::config::{ReplicaConfig, STANDING_MS};
 use crate::replica::lineage::Lineage;
 use crate::replica::message::Standing;
 use crate::replica::node::Node;
@@ -23,6 +23,8 @@ pub(super) fn member_processes(node: &Node) -> Vec<ProcessId> {
 
 /// A member that is at most this many entries behind the leader keeps up, whatever the rate.
 const NEAR_ENTRIES: u64 = 64;
+/// A link is missing after this many standings have failed to arrive.
+const SILENT_INTERVALS: u64 = 4;
 
 /// The processes of the shard, as this one sees them at one moment.
 #[derive(Clone, Copy)]
@@ -96,6 +98,11 @@ impl<'a> View<'a> {
     /// `ms`, or this many round trips if they take longer.
     pub fn at_least_round_trips(&self, round_trips: u64, ms: u64) -> u64 {
         ms.max(round_trips * self.peers.round_trip_ms())
+    }
+
+    /// A connected process that has sent nothing for this long is not merely idle.
+    pub fn link_silence_ms(&self) -> u64 {
+        (SILENT_INTERVALS * STANDING_MS).max(self.election_ms)
     }
 
     /// This process has been removed from the member table.

@@ -3,15 +3,11 @@
 use super::Replica;
 use crate::ids::ProcessId;
 use crate::replica::cluster::{Move, Reach};
-use crate::replica::config::STANDING_MS;
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::output::Severity;
 use crate::replica::timing::link_monitor::PROGRESS_BYTES;
 use crate::types::cluster::{Heartbeat, ShardReport};
 use crate::types::message::{LeaderLink, LinkReport};
-
-/// A link is missing after this many standings or heartbeats have failed to arrive.
-const SILENT_INTERVALS: u64 = 4;
 
 impl Replica {
     /// After [`Replica::peer_down`]: the link carried heartbeats, but no entries or snapshots to `peer`.
@@ -29,7 +25,7 @@ impl Replica {
 
     /// Called on each tick of a member.
     pub(super) fn tick_link_report(&mut self) {
-        let silence_ms = (SILENT_INTERVALS * STANDING_MS).max(self.election_timeout.ms());
+        let silence_ms = self.view().link_silence_ms();
         let (now, report) = (self.now(), &mut self.link_report);
         let is_heard = |(_, it): &(ProcessId, &Peer)| {
             it.heard.is_some_and(|at| now.millis_since(at) < silence_ms)
