@@ -3,6 +3,7 @@
 
 use mako_raft::types::snapshot::DatabaseState;
 
+use super::ledger::lacks_source;
 use crate::sim::checks::excuses::has_cause_for_reports;
 use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::settling::Phase;
@@ -61,7 +62,8 @@ fn has_no_false_alarm(world: &World, shard: usize) -> Result<(), String> {
 
 /// `ledger.rs` has already waited for every database that can recover by itself.
 fn needs_operator(world: &World, life: &Process) -> bool {
-    let is_incomplete =
-        life.status.is_witness || life.status.snapshot.database == DatabaseState::Diverged;
+    let is_incomplete = life.status.is_witness
+        || life.status.snapshot.database == DatabaseState::Diverged
+        || lacks_source(world, life);
     life.host.ledger().is_some() && is_incomplete && has_cause_for_reports(world, life).is_ok()
 }

@@ -29,6 +29,7 @@ pub(super) fn finish(world: &mut World) -> Checked {
     world.cx.settled(Phase::Recovery, began_us);
     compaction::check(world)?;
     world.cx.has_load = false;
+    await_commanded_transfer(world)?;
     // After pauses that have timed out under load, the leader delays the next one by up to this.
     let ms = SETTLE_MS + 32 * world.cx.plan.timing.pause_timeout_ms;
     world.await_within("streams are equal when submissions stop", ms, |it| is_settled(it))?;
@@ -49,6 +50,16 @@ fn preferred(world: &World) -> Option<&Process> {
     let is_unchanged =
         !shard.has_new_preference && shard.table.is_seed() && !shard.has_lost_majority;
     world.running(SHARD).find(|it| is_unchanged && world.cx.plan.preferred == Some(it.me))
+}
+
+/// A command just before the end of the faults may not have moved leadership yet. It may also have
+/// named a replica that cannot lead, so the wait is bounded and is not a check.
+fn await_commanded_transfer(world: &mut World) -> Checked {
+    let stays = |leader: &Process| leader.status.preferred.is_none_or(|it| it == leader.me);
+    if world.cx.shards[SHARD].has_new_preference {
+        world.poll(PROBE_MS, |it| it.leader(SHARD).is_some_and(stays))?;
+    }
+    Ok(())
 }
 
 pub fn await_health(world: &mut World) -> Checked {
@@ -171,6 +182,11 @@ fn should_load(life: &Process) -> bool {
     should && life.host.saving_ledger().is_some() && !life.is_announced()
 }
 
+/// Whether a follower waits for a snapshot that no replica can provide.
+pub(super) fn lacks_source(world: &World, life: &Process) -> bool {
+    should_load(life) && !has_source(world)
+}
+
 /// New logs are committed and delivered everywhere.
 fn probe(world: &mut World) -> Checked {
     // A submitter may have to wait until the leader learns what the followers have applied.
@@ -203,9 +219,7 @@ fn adopt_if_needed(world: &mut World) -> Checked {
     // A recovery can be followed by a leadership transfer, and that by a reload.
     world.await_within("databases recover", SETTLE_MS, |it| is_settled(it))?;
     let is_needed = |world: &World| {
-        world.running(SHARD).any(should_load)
-            && !has_source(world)
-            && all_know(world, Level::EPOCHS)
+        world.running(SHARD).any(|it| lacks_source(world, it)) && all_know(world, Level::EPOCHS)
     };
     // The leader refuses the command while an outdated advert still offers the last entries.
     if is_needed(world) {
