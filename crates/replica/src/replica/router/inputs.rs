@@ -200,9 +200,15 @@ impl Replica {
         let member = self.lineage_id().and_then(|lineage| self.peers.get(peer)?.member_in(lineage));
         self.peers.down(peer);
         self.with_snapshots(|snapshots, _, view| snapshots.peer_disconnected(peer, view));
+        let now = self.now();
         match (&mut self.phase, member) {
             (Phase::Bootstrapping(bootstrap), _) => bootstrap.link_changed(peer),
-            (Phase::Member(node), Some(member)) => node.unreachable(member),
+            (Phase::Member(node), Some(member)) => {
+                if let Some(peer) = self.peers.get_mut(peer).filter(|_| node.is_leader()) {
+                    peer.progress.observe_disconnection(node.matched(member), now);
+                }
+                node.unreachable(member);
+            }
             _ => {}
         }
     }

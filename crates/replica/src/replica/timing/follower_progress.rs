@@ -56,6 +56,13 @@ impl FollowerProgress {
         self.has_replayed |= seen.delivered >= Some(target);
     }
 
+    /// It is not observed while it is disconnected, so an acknowledgement since the last tick counts now.
+    pub fn observe_disconnection(&mut self, matched: LogIndex, now: Time) {
+        if matched > self.matched {
+            self.waiting_since = self.waiting_since.and(Some(now));
+        }
+    }
+
     /// A witness skips its logs, and so seems to keep up. Its load then sets it back to the snapshot.
     pub fn observe_report(&mut self, delivered: LogIndex, is_witness: bool) {
         let skipped = std::mem::replace(&mut self.skipped, is_witness.then_some(delivered));
@@ -144,6 +151,16 @@ mod tests {
         assert_eq!(after(&mut it, 5_000, 900, 900), Replication::Behind);
         assert_eq!(after(&mut it, 6_499, 990, 990), Replication::Behind);
         assert_eq!(after(&mut it, 6_500, 999, 999), Replication::Current);
+    }
+
+    #[test]
+    fn an_acknowledgement_just_before_a_disconnection_ends_a_stop() {
+        let (mut it, at) = (FollowerProgress::default(), |ms| Time(0).plus_millis(ms));
+        after(&mut it, 0, 50, 100);
+        it.observe_disconnection(LogIndex(50), at(4_000));
+        assert_eq!(it.stopped_ms(at(5_000)), 5_000);
+        it.observe_disconnection(LogIndex(90), at(5_000));
+        assert_eq!(it.stopped_ms(at(5_300)), 300);
     }
 
     #[test]
