@@ -387,6 +387,21 @@ fn a_failover_does_not_wait_for_a_frozen_member_that_is_still_connected() -> Che
 }
 
 #[test]
+fn nobody_waits_for_a_member_that_has_shut_down_although_its_port_does_not_refuse() -> Checked {
+    let mut plan = bank(0, &[SmallLog]);
+    (plan.timing.slow_member_ms, plan.load.gap_us) = (10_000, 40_000);
+    plan.limits.log_memory_bytes = 32 << 10;
+    let mut world = serving(plan)?;
+    world.run_ms(3_000)?;
+    world.with(2, |threads, _| threads.shut_down());
+    world.run_ms(200)?;
+    world.close(2);
+    world.machines[2].drops_packets = true;
+    assert_eq!(seconds_served(&mut world, 8)?, 8);
+    Ok(())
+}
+
+#[test]
 fn a_leader_whose_links_have_all_stalled_steps_down_and_gives_up_no_database() -> Checked {
     let features = Plan::fixed(0, &[SmallLog]).features;
     let mut world = compacted(Plan { features, ..bank(0, &[]) })?;

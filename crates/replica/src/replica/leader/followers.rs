@@ -100,7 +100,9 @@ impl Followers<'_> {
             member: member.id,
             has,
             matched,
-            is_awaited: peer.was_heard_as(member, self.view.now, self.silence_limit_ms()),
+            // A machine that is switched off after a shutdown refuses no connection.
+            is_awaited: !peer.departed
+                && peer.was_heard_as(member, self.view.now, self.silence_limit_ms()),
             is_starved: self.is_starved(peer),
             is_starving: peer.progress.starved_ms(self.view.now) >= self.view.election_ms,
             is_dispensable: is_learner || is_witness && has_stopped || self.can_replace_hung(peer),
