@@ -3,7 +3,7 @@
 
 use mako_raft::types::snapshot::DatabaseState;
 
-use super::ledger::lacks_source;
+use super::ledger::is_stranded;
 use crate::sim::checks::excuses::has_cause_for_reports;
 use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::settling::Phase;
@@ -64,6 +64,6 @@ fn has_no_false_alarm(world: &World, shard: usize) -> Result<(), String> {
 fn needs_operator(world: &World, life: &Process) -> bool {
     let is_incomplete = life.status.is_witness
         || life.status.snapshot.database == DatabaseState::Diverged
-        || lacks_source(world, life);
+        || is_stranded(world, life);
     life.host.ledger().is_some() && is_incomplete && has_cause_for_reports(world, life).is_ok()
 }

@@ -182,9 +182,10 @@ fn should_load(life: &Process) -> bool {
     should && life.host.saving_ledger().is_some() && !life.is_announced()
 }
 
-/// Whether a follower waits for a snapshot that no replica can provide.
-pub(super) fn lacks_source(world: &World, life: &Process) -> bool {
-    should_load(life) && !has_source(world)
+/// Whether a follower waits for a snapshot that no replica can provide, and an earlier release
+/// keeps the operator from adopting a database.
+pub(super) fn is_stranded(world: &World, life: &Process) -> bool {
+    should_load(life) && !has_source(world) && !all_know(world, Level::EPOCHS)
 }
 
 /// New logs are committed and delivered everywhere.
@@ -219,7 +220,9 @@ fn adopt_if_needed(world: &mut World) -> Checked {
     // A recovery can be followed by a leadership transfer, and that by a reload.
     world.await_within("databases recover", SETTLE_MS, |it| is_settled(it))?;
     let is_needed = |world: &World| {
-        world.running(SHARD).any(|it| lacks_source(world, it)) && all_know(world, Level::EPOCHS)
+        world.running(SHARD).any(should_load)
+            && !has_source(world)
+            && all_know(world, Level::EPOCHS)
     };
     // The leader refuses the command while an outdated advert still offers the last entries.
     if is_needed(world) {
