@@ -297,13 +297,15 @@ add_test(NAME surface.hosts_of_earlier_versions_find_what_they_use
           "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_d6cc33e.txt"
           "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_ee264b32.txt"
           "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_3ac14c7c.txt"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_9b1a0a26.txt")
+          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_9b1a0a26.txt"
+          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_32ddbe0b.txt")
 
-foreach(release ee264b32 3ac14c7c 9b1a0a26)
+foreach(release ee264b32 3ac14c7c 9b1a0a26 32ddbe0b)
   mako_raft_surface_program(headers_${release} surface/headers_${release}.cc MakoRaft::mako_raft Threads::Threads)
   set_target_properties(headers_${release} PROPERTIES CXX_STANDARD 11)
   add_test(NAME surface.a_host_of_${release}_finds_what_it_uses_in_the_cxx_headers COMMAND headers_${release})
 endforeach()
+set_target_properties(headers_32ddbe0b PROPERTIES CXX_STANDARD 17)
 
 # --- monitoring ---------------------------------------------------------------------------------
 

@@ -39,11 +39,12 @@ smoke_tests='
   surface.network_clients_ network_clients
   surface.exported_symbols
   surface.hosts_of_earlier_versions_
-  surface.a_host_of_.*_finds_what_it_uses headers_ee264b32 headers_3ac14c7c headers_9b1a0a26
+  surface.a_host_of_.*_finds_what_it_uses headers_ee264b32 headers_3ac14c7c headers_9b1a0a26 headers_32ddbe0b
   surface.dbtest_header_loads_a_snapshot_of_ mako_releases
   surface.the_example_bank_of_ mako_bank_3ac14c7c mako_bank_9b1a0a26
   surface.shard_class shard_class
   kv_server.(redis_cli_|redis_py_continues_|replies_agree_|nothing_is_served_|nothing_is_executed_after_a_redirect) kv_server
+  kv_server.the_data_of_ kv_server
   mako_kv_server.(redis_cli_|nothing_is_executed_after_a_redirect) mako_kv_server
   examples.three_replicas_and_one_is_killed_c$ example_c
   cluster.(steady|mako_model|kill_the_leader_under_load|learner|bad_input|bad_files)$ node own_names

@@ -7,9 +7,20 @@
 // names that the edits of ee264b32 use.
 #define STAND_IN_TABLES 4
 
+#include <mako_raft/worker.h>
+
+#include <functional>
+#include <memory>
+#include <optional>
 #include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
 
 #include "offline_shard.h"
+
+// The cast selects among overloads, so that later releases may add some.
+#define HAS_TYPE(member, ...) static_assert(sizeof(static_cast<__VA_ARGS__>(&member)) != 0, #member)
 
 namespace {
 
@@ -157,6 +168,51 @@ void check(stand_in::Stream snapshot) {
 }
 
 }  // namespace release_9b1a0a26
+
+// Version 0.6.0 stores the same formats, and its example bank makes the same calls. It has added
+// the interfaces below. If one stops compiling, restore it instead of editing this list.
+namespace release_32ddbe0b {
+
+using namespace mako_raft;
+using std::optional;
+using std::string;
+using std::vector;
+
+HAS_TYPE(ShardAddresses::leader, optional<string> ShardAddresses::*);
+HAS_TYPE(ShardAddresses::followers, vector<string> ShardAddresses::*);
+
+HAS_TYPE(DatabaseState::is_executing, bool DatabaseState::*);
+HAS_TYPE(DatabaseState::is_leader, bool DatabaseState::*);
+HAS_TYPE(DatabaseState::leader, optional<string> DatabaseState::*);
+HAS_TYPE(DatabaseState::addresses, vector<ShardAddresses> DatabaseState::*);
+HAS_TYPE(DatabaseState::failure, optional<string> DatabaseState::*);
+HAS_TYPE(DatabaseState::has_shut_down, bool DatabaseState::*);
+
+static_assert(std::is_same_v<OutcomeCallback, std::function<void(Outcome)>>);
+static_assert(std::is_same_v<StateCallback, std::function<void(const DatabaseState&)>>);
+HAS_TYPE(Database::publish_address, void (Database::*)(const string&));
+HAS_TYPE(Database::address_of, optional<string> (Database::*)(const ShardLeader&) const);
+HAS_TYPE(Database::state, DatabaseState (Database::*)() const);
+HAS_TYPE(Database::watch_state, void (Database::*)(const StateCallback&) const);
+HAS_TYPE(Database::on_outcome, void (Database::*)(Receipt, OutcomeCallback) const);
+
+static_assert(Txn::kMaxPrefetchedBytes >= 8'000'000);
+HAS_TYPE(Txn::prefetch, void (Txn::*)(const vector<Txn::TableKey>&));
+HAS_TYPE(Worker::has_lost_conflict, bool (Worker::*)() const);
+
+// For the templates, operators and default arguments. It only has to compile.
+[[maybe_unused]] bool use(Worker& worker, Table& table, Deadline deadline) {
+  const std::shared_ptr<Database> first = Database::open("a", {"shard.yml"});
+  const std::shared_ptr<Database> second = Database::open("a", {"shard.yml"}, DatabaseOptions());
+  const auto read = [&](Txn& txn) { txn.prefetch({std::pair<Table*, string>(&table, "key")}); };
+  const auto visit = [](std::string_view key, std::string_view value) { return key != value; };
+  const optional<Receipt> previous = worker.execute_after(std::nullopt, read);
+  return worker.execute_after(previous, read, deadline) && worker.peek(table, "", visit) &&
+         worker.peek(table, "key", visit, deadline) && first->state() == second->state() &&
+         first->state().addresses[0] == ShardAddresses();
+}
+
+}  // namespace release_32ddbe0b
 }  // namespace
 
 // NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.

@@ -1,0 +1,72 @@
+"""The server opens the data directories that its releases have written. Never regenerate those."""
+
+import json
+import shutil
+import signal
+from contextlib import closing
+from pathlib import Path
+
+from fixture.processes import run, wait_for
+from fixture.shard import STATUS_PORT, Replica
+
+# The value and the deadline of each key, with the commands that have changed it after the snapshot.
+CONTENTS = {
+    **{b"square:%d" % i: (b"%d" % (i * i), -1) for i in range(100)},
+    b"\0\xff": (b"\xff\0\r\n", -1),
+    b"empty": (b"", -1),
+    b"deadline": (b"saved", 7_000_000_000_000),
+    b"counter": (b"107", -1),  # INCR, INCRBY, DECR and DECRBY in a MULTI
+    b"text": (b"saved and logged", -1),  # APPEND, and a SETNX without effect
+    b"new": (b"1", -1),  # SETNX
+    b"replaced": (b"new", -1),  # GETSET
+    b"kept": (b"new", 7_000_000_000_001),  # SET with XX and KEEPTTL
+    # These depend on the times in the logs.
+    b"relative": (b"1", 5_799_073_223_944),  # SETEX
+    b"persisted": (b"1", -1),  # PSETEX for two seconds, and PERSIST
+    b"extended": (b"1", 7_000_000_001_000),  # EXPIRE in two seconds, and EXPIREAT
+}
+# Replicas of different releases compare their digests if the version is the same.
+VERSION_AND_DIGEST = ["0", "3456cae91194f44c"]
+
+
+def test_the_data_of_32ddbe0b_is_opened_and_takes_more(directory, program):
+    """Release 0.6.0 wrote format 1 as the only voter, compacted its Raft log, and was killed.
+
+    Its later logs also remove keys by DEL, GETDEL and a sweep.
+    """
+    shutil.unpack_archive(Path(__file__).with_name("data_32ddbe0b.tar.xz"), directory)
+    file = directory / "shard.yml"
+    replica = Replica("a", directory, [program("KV_SERVER"), "-f", file])
+    configuration = {
+        "mode": {"ab": "raft"},
+        "site": {"server": [["a:16380"]]},
+        "process": {"a": "a"},
+        # The directory records this address, so only the listening address can be chosen.
+        "host": {"a": "127.254.0.6"},
+        "raft": {
+            "shard_name": "recorded",
+            "listen": replica.host,
+            "control_port": STATUS_PORT,
+            "control_socket": str(directory / "a.socket"),
+        },
+    }
+    file.write_text(json.dumps(configuration))
+
+    def start_and_read():
+        replica.start()
+        wait_for("a leader", lambda: "role:master" in str(replica.call("INFO")))
+        with closing(replica.connect()) as client:
+            return {
+                key: tuple(client.pipeline(("GET", key), ("PEXPIRETIME", key)))
+                for key in client.scan()
+            }
+
+    assert start_and_read() == CONTENTS
+    assert replica.snapshots_loaded() == 1
+    table = run(program("KV_MAKO_RAFT"), "check", "-f", file)
+    assert table.splitlines()[1].split()[-2:] == VERSION_AND_DIGEST
+    assert replica.call("INCR", "counter") == 108
+    replica.stop()
+
+    assert start_and_read() == {**CONTENTS, b"counter": (b"108", -1)}
+    assert replica.stop(signal.SIGTERM) == 0
