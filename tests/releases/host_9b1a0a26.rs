@@ -19,7 +19,7 @@ use super::support::{fields, lock_library, words, ShardFile, TIMEOUT};
 
 /// For values whose changes the library does not announce.
 #[track_caller]
-fn poll_until(holds: impl Fn() -> bool) {
+pub fn poll_until(holds: impl Fn() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < deadline, "the value has not changed in time");

@@ -8,9 +8,11 @@
 
 #![allow(deprecated, reason = "the hosts use the names of their releases")]
 
+mod data_32ddbe0b;
 mod data_3ac14c7c;
 mod data_9b1a0a26;
 mod data_ee264b32;
+mod host_32ddbe0b;
 mod host_3ac14c7c;
 mod host_6391976;
 mod host_9b1a0a26;

@@ -15,6 +15,8 @@ const WITH_WATERMARK: &str = include_str!("../releases/status_ee264b32.json");
 const IN_CLUSTER: &str = include_str!("../releases/status_3ac14c7c.json");
 /// The same of release 9b1a0a26, whose host has declared a format.
 const WITH_HOST_FORMAT: &str = include_str!("../releases/status_9b1a0a26.json");
+/// The same of release 32ddbe0b, whose members have published addresses. One has no data directory.
+const WITH_PUBLISHED_TEXTS: &str = include_str!("../releases/status_32ddbe0b.json");
 
 fn assert_includes(ours: &Value, theirs: &Value, path: &str) {
     match theirs {
@@ -69,6 +71,14 @@ fn every_field_of_a_release_with_host_formats_is_read() {
     assert_eq!(report.assessment.unwrap().missing_links, Some(Vec::new()));
     let format = report.host_format.unwrap();
     assert_eq!((format.declared, format.writable), (1, 1));
+}
+
+#[test]
+fn every_field_of_a_release_with_published_texts_is_read() {
+    let report: Report = serde_json::from_str(WITH_PUBLISHED_TEXTS).unwrap();
+    assert_includes(&json!(report), &serde_json::from_str(WITH_PUBLISHED_TEXTS).unwrap(), "");
+    assert_eq!(report.published["p1"], "127.125.198.2:16379");
+    assert_eq!(report.mixed_durability.unwrap().in_memory, ["p2"]);
 }
 
 #[test]

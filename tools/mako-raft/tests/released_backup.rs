@@ -35,10 +35,10 @@ fn a_backup_of_format_2_is_restored_with_its_whole_history_and_takes_more() {
     });
 }
 
-/// Restores the backup of `shard` into `root`, for a voter at `host`.
-fn restore_format_3(shard: &Recorded, root: &Path, host: &str) {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases/data_3ac14c7c");
-    let backup = format!("{folder}/{}.backup", shard.name);
+/// Restores the backup that `release` has taken of `shard` into `root`, for a voter at `host`.
+fn restore_format_3(release: &str, shard: &Recorded, root: &Path, host: &str) {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases");
+    let backup = format!("{folder}/data_{release}/{}.backup", shard.name);
     assert!(std::fs::read(&backup).unwrap().starts_with(b"mako-raft backup 3\n"));
     run(&["log", "verify", &backup]);
 
@@ -49,8 +49,17 @@ fn restore_format_3(shard: &Recorded, root: &Path, host: &str) {
 
 #[test]
 fn a_backup_of_format_3_is_restored_with_its_whole_history_and_takes_more() {
+    restore_and_continue_single("3ac14c7c");
+}
+
+#[test]
+fn a_backup_at_level_11_is_restored_with_its_whole_history_and_takes_more() {
+    restore_and_continue_single("32ddbe0b");
+}
+
+fn restore_and_continue_single(release: &str) {
     let (root, host) = (tempfile::tempdir().unwrap(), address::own_address());
-    restore_format_3(&SINGLE, root.path(), &host);
+    restore_format_3(release, &SINGLE, root.path(), &host);
     let end = End { last: 404, highest: 404, slots: [202], next_epoch: 0 };
     check_and_continue([SINGLE], [SINGLE.builder(root.path(), &host)], end, |[shard]| {
         assert_eq!(shard.report().lineage().unwrap().generation, 2);
@@ -61,7 +70,7 @@ fn a_backup_of_format_3_is_restored_with_its_whole_history_and_takes_more() {
 fn the_backups_of_a_compressed_cluster_are_restored_as_one_cluster() {
     let (root, host) = (tempfile::tempdir().unwrap(), address::own_address());
     for shard in &CLUSTER {
-        restore_format_3(shard, root.path(), &host);
+        restore_format_3("3ac14c7c", shard, root.path(), &host);
     }
     let end = End { last: 404, highest: 404, slots: [202, 10], next_epoch: 3 };
     check_and_continue(CLUSTER, cluster_builders(root.path(), &host), end, |shards| {
