@@ -16,9 +16,9 @@
 #       shard in memory and a cluster, side by side. Each that succeeds without a warning is restored and audited.
 #   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]
 #       A rolling upgrade and a rollback. The earlier version (by default 6391976, d8e1c2c, d6cc33e, ee264b32,
-#       3ac14c7c and 9b1a0a26 in turn) is built from the git history, or in the given source directory. 6391976
-#       has no snapshots, so its host is examples/replica.c. The commands of 0.5.0 and of today also back up each
-#       other's replicas.
+#       3ac14c7c, 9b1a0a26 and 32ddbe0b in turn) is built from the git history, or in the given source directory.
+#       6391976 has no snapshots, so its host is examples/replica.c. From 0.5.0 on, the earlier command and today's
+#       also back up each other's replicas.
 #   scripts/soak.sh --bank [disk|memory] [MINUTES] [--seed N]
 #       The bank under random faults, checks and restored backups (default 30 minutes). The variants run side by side.
 #   scripts/soak.sh --cluster [disk|memory] [MINUTES] [--seed N]
@@ -38,7 +38,7 @@ set -euo pipefail
 . "$(dirname "$0")/tools.sh"
 
 mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) rtt=
-releases=(6391976 d8e1c2c d6cc33e ee264b32 3ac14c7c 9b1a0a26) build_type=Release cargo_profile=release
+releases=(6391976 d8e1c2c d6cc33e ee264b32 3ac14c7c 9b1a0a26 32ddbe0b) build_type=Release cargo_profile=release
 case $mode in
   --recovery | --backups | --backup-faults | --faults | --busy | --upgrade | --bank | --cluster | --broken-links) shift ;;
   --slow-scan) rtt=50 && shift ;;
@@ -107,11 +107,11 @@ build_old_host() { # COMMIT|DIRECTORY
     mkdir -p "$source"
     git -C "$root_dir" archive "$1" | tar -xf - -C "$source"
   fi
-  old_host=$old/host old_level=10
+  old_host=$old/host old_level=11
   compile=("${CXX:-g++}" -std=c++14 "$root_dir/ctest/snapshots/host/main.cc"
     "$source/include/mako_raft/raft_main_helper.cc")
   # The snapshot callbacks came with level 2, the pause callbacks after it, the failover callbacks with level 7,
-  # clusters with the release that has level 9, and host formats with level 10.
+  # clusters with the release that has level 9, host formats with level 10, and published texts with level 11.
   if ! grep -q mako_raft_register_database "$source/include/mako_raft.h"; then
     old_level=0 compile=("${CC:-gcc}" "$root_dir/examples/replica.c")
   elif ! grep -q mako_raft_register_pause "$source/include/mako_raft.h"; then
@@ -122,6 +122,8 @@ build_old_host() { # COMMIT|DIRECTORY
     old_level=7
   elif ! grep -q mako_raft_set_host_format "$source/include/mako_raft.h"; then
     old_level=9
+  elif ! grep -q mako_raft_publish "$source/include/mako_raft.h"; then
+    old_level=10
   fi
   cargo build --quiet --locked --profile "$cargo_profile" --workspace --lib \
     --manifest-path "$source/Cargo.toml" --target-dir "$source/target"
@@ -130,7 +132,7 @@ build_old_host() { # COMMIT|DIRECTORY
   "${compile[@]}" -O1 -pthread -I"$source/include" -o "$old_host.new" \
     "$old/libmako_raft.so.0" -Wl,-rpath,"$old" -ldl
   mv "$old_host.new" "$old_host"
-  if [ "$old_level" = 10 ]; then
+  if [ "$old_level" -ge 10 ]; then
     cargo build --quiet --locked --profile "$cargo_profile" --workspace --bin mako-raft \
       --manifest-path "$source/Cargo.toml" --target-dir "$source/target"
     install "$source/target/${build_type,,}/mako-raft" "$old_host.command"
@@ -204,7 +206,7 @@ case $mode in
       for storage in "${storages[@]}"; do
         echo "== from $from, $storage"
         drive upgrade "$storage" "$old_host" "$old_level"
-        if [ "$old_level" = 10 ]; then drive backup-releases "$storage" "$old_host.bank" "$old_host.command"; fi
+        [ "$old_level" -lt 10 ] || drive backup-releases "$storage" "$old_host.bank" "$old_host.command" "$old_level"
       done
     done
     ;;

@@ -48,7 +48,7 @@ Usage: process-test list
        process-test recovery-times disk|memory
        process-test backups disk|memory
        process-test backup-faults disk|memory|cluster BACKUPS SEED
-       process-test backup-releases disk|memory OLD_BANK OLD_COMMAND
+       process-test backup-releases disk|memory OLD_BANK OLD_COMMAND OLD_LEVEL
        process-test faults disk|memory pause|reload MINUTES SEED
        process-test busy disk|memory MINUTES
        process-test bank disk|memory MINUTES SEED
@@ -98,9 +98,10 @@ fn run(arguments: &[&str]) -> Option<()> {
             let (count, seed) = (count.parse().ok()?, seed.parse().ok()?);
             soak::backup_faults::run(plan.storage(storage(place)?), shards, count, seed);
         }
-        ["backup-releases", place, bank, command] => {
+        ["backup-releases", place, bank, command, level] => {
             let (bank, command) = (absolute(bank).ok()?, absolute(command).ok()?);
-            soak::backup_releases::run(plan.storage(storage(place)?), &bank, &command);
+            let plan = plan.storage(storage(place)?);
+            soak::backup_releases::run(plan, &bank, &command, level.parse().ok()?);
         }
         ["faults", place, kind @ ("pause" | "reload"), minutes, seed] => {
             let plan = if kind == "pause" { plan.knobs("pause=1") } else { plan };

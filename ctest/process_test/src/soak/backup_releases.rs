@@ -1,12 +1,35 @@
-//! The command of 0.5.0 backs up today's replicas, and today's command those of 0.5.0.
+//! The command of an earlier release backs up today's replicas, and the other way round.
 
 use std::path::Path;
 
 use crate::backup::{self, Bank, Outcome};
+use crate::harness::programs;
 use crate::shard::Plan;
 
-pub fn run(plan: Plan, old_bank: &Path, old_command: &Path) {
+pub fn run(plan: Plan, old_bank: &Path, old_command: &Path, old_level: u16) {
     let plan = backup::plan(plan).replicas(2);
+    if old_level == 10 {
+        exchange_with_0_5_0(&plan, old_bank, old_command);
+    } else {
+        for shards in [1, 2] {
+            expect_current(&Bank::start(&plan, shards), old_command);
+            let old = Bank::start(&plan.clone().host(old_bank), shards);
+            expect_current(&old, &programs::path("mako-raft"));
+        }
+    }
+    println!("passed: each command has backed up the other release");
+}
+
+/// From 0.6.0 on, every backup is confirmed.
+fn expect_current(bank: &Bank, command: &Path) {
+    for options in variants(bank) {
+        bank.expect(bank.begin_with(command, &options), Outcome::Current, "");
+        bank.await_health();
+    }
+    assert!(bank.has_counted_backup());
+}
+
+fn exchange_with_0_5_0(plan: &Plan, old_bank: &Path, old_command: &Path) {
     // A local backup of 0.5.0 reads the data directory, and refuses the format of level 11.
     let readable =
         if plan.is_on_disk() { plan.clone().set("level_max", "10") } else { plan.clone() };
@@ -37,7 +60,6 @@ pub fn run(plan: Plan, old_bank: &Path, old_command: &Path) {
             old.await_health();
         }
     }
-    println!("passed: each command has backed up the other release");
 }
 
 /// Takes a snapshot, and returns the options for a local and a remote backup. In 0.5.0, only the

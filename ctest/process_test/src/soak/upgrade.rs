@@ -18,7 +18,7 @@ pub struct Release<'a> {
 impl<'a> Release<'a> {
     /// `None` if no release has that level.
     pub fn new(host: &'a Path, level: &str) -> Option<Self> {
-        let level = ["2", "5", "7", "9", "10"].into_iter().find(|&known| known == level)?;
+        let level = ["2", "5", "7", "9", "10", "11"].into_iter().find(|&known| known == level)?;
         Some(Self { host, level })
     }
 }
@@ -52,8 +52,8 @@ fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
     for i in shard.roles().into_iter().rev() {
         replace(&mut shard, i, "rolled back");
     }
-    let is_durable_previous = shard.storage() == Storage::Disk && level == "10";
-    if is_durable_previous {
+    let is_on_disk = shard.storage() == Storage::Disk;
+    if is_on_disk && matches!(level, "10" | "11") {
         crash_across_a_rollback(&mut shard, old, new, level);
     }
 
@@ -66,7 +66,7 @@ fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
     }
     let [leader, _, _] = shard.roles();
     rebuild(&mut shard, leader, "was wiped and loaded a snapshot");
-    if is_durable_previous {
+    if is_on_disk && level == "10" {
         refuse_a_rollback(&mut shard, old, new);
     }
 
