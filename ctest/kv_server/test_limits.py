@@ -1,12 +1,16 @@
 """Bad input from clients and operators."""
 
+import itertools
+import random
 import select
 import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
 import pytest
 from fixture.client import Error, encode
-from fixture.processes import run, wait_for
+from fixture.processes import TIMEOUT, run, wait_for
 
 MIB = 1 << 20
 MAX_KEY, MAX_VALUE = b"k" * 992, b"v" * 31_992
@@ -164,6 +168,48 @@ def test_exceeding_a_limit_writes_nothing(shard):
     assert client.call("MGET", MAX_KEY, "large", "n") == [MAX_VALUE, MAX_VALUE, b"1"]
     assert client.call("MSET", *range(2 * 8000)) == "OK"
     shard.command("check")
+
+
+def test_the_sweep_keeps_up_with_many_writers(shard, seed):
+    leader = shard.leader()
+    rng = random.Random(seed)
+    writers, size = 24, 500
+    writes = (["SET", f"NAME.{number}", 1, "PX", 1] for number in range(size))
+    # Neither is encoded or parsed for each turn, so that the server is the slower side.
+    transaction = encode(["MULTI"], *writes, ["EXEC"])
+    replies = b"+OK\r\n" + b"+QUEUED\r\n" * size + b"*%d\r\n" % size + b"+OK\r\n" * size
+    names, committed, stop = itertools.count(), threading.Semaphore(0), threading.Event()
+
+    def write():
+        with closing(leader.connect()) as client, client.socket.makefile("rb") as received:
+            while not stop.is_set():
+                client.socket.sendall(transaction.replace(b"NAME", b"%04x" % next(names)))
+                assert received.read(len(replies)) == replies
+                committed.release()
+
+    def estimate_rows():
+        """A cursor is a hash, so the one after 100 rows shows how dense they are."""
+        starts = [rng.getrandbits(62) for _ in range(8)]
+        with closing(leader.connect()) as client:
+            scans = client.pipeline(*(["SCAN", start, "COUNT", 100] for start in starts))
+        spans = ((int(end) or 1 << 64) - start for start, (end, _) in zip(starts, scans))
+        return (100 * len(starts) << 64) // sum(spans)
+
+    def has_swept_half():
+        for turn in range(1, 21):
+            assert all(committed.acquire(timeout=TIMEOUT) for _ in range(writers))
+            if turn >= 4 and estimate_rows() < turn * writers * size / 2:
+                return True
+        return False
+
+    with ThreadPoolExecutor(writers) as pool:
+        results = [pool.submit(write) for _ in range(writers)]
+        try:
+            assert has_swept_half()
+        finally:
+            stop.set()
+            for result in results:
+                result.result()
 
 
 def test_bad_arguments_are_named(new_shard, directory, program):

@@ -50,6 +50,28 @@ def test_a_shard_sweeps_the_keys_that_another_has_written(skewed_cluster):
     wait_for("the sweep", lambda: call_leader(skewed_cluster, 0, "EXISTS", *keys) == 0)
 
 
+def test_a_busy_shard_sweeps_the_keys_that_another_has_written(skewed_cluster):
+    writer = skewed_cluster.leader(0).connect()
+    readers = [skewed_cluster.leader(1).connect() for _ in range(8)]
+    # Each read is a round trip, which takes longer than a removal on any machine.
+    reads = [["GET", key_in(0, "absent")]] * 256
+
+    def keep_busy(rounds):
+        """The readers are two batches ahead, so that the workers of shard 1 always have one."""
+        for reader in readers * rounds:
+            reader.send(*reads)
+            assert [reader.receive() for _ in reads] == [None] * len(reads)
+
+    for reader in readers:
+        reader.send(*reads, *reads)
+    keys = [key_in(1, number) for number in range(8000)]
+    for start in range(0, len(keys), 2000):
+        writes = (["SET", key, 1, "EX", 1800] for key in keys[start : start + 2000])
+        assert writer.pipeline(["MULTI"], *writes, ["EXEC"])[-1] == ["OK"] * 2000
+    keep_busy(rounds=4)
+    assert writer.call("EXISTS", *keys[::40]) < len(keys[::40]) / 2
+
+
 def test_a_key_that_a_faster_shard_has_seen_expired_stays_so(skewed_cluster):
     cluster = skewed_cluster
     absent = {"GET": None, "MGET": [None], "EXISTS": 0, "TTL": -2, "PERSIST": 0}

@@ -103,7 +103,7 @@ class MakoStore : public Store {
       database_->on_outcome(last, [this, held = std::move(held), done](mako_raft::Outcome) mutable {
         loop_.post([done, outcome = release(held)] { done(outcome); });
       });
-      worker.sweep_for_writes();
+      worker.catch_up_on_sweep();
     });
   }
 

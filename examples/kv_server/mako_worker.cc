@@ -1,5 +1,6 @@
 #include "mako_worker.h"
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <stdexcept>
@@ -11,6 +12,7 @@
 namespace kv {
 namespace {
 
+using Clock = std::chrono::steady_clock;
 using mako_raft::Txn;
 
 static_assert(Rows::kMaxKeyBytes == Txn::kMaxKeyBytes &&
@@ -21,16 +23,16 @@ static_assert(Rows::kMaxKeyBytes == Txn::kMaxKeyBytes &&
 // After this time or this much data, the rest of a batch waits for the other connections.
 constexpr std::chrono::seconds kTurn{1};
 constexpr size_t kBatchReadBytes = 1 << 20;
-// Looking at four keys for each write keeps the overdue ones below a quarter of all.
-constexpr size_t kWritesPerSweep = Keyspace::kMaxScanKeys / 4;
+// A worker looks at one range after this much work, which costs little if no key is overdue.
+constexpr std::chrono::milliseconds kSampleInterval{2};
+// A removal is a transaction of its own, so it takes longer than one of many writes in a MULTI.
+// Without a limit, no client would be served after many keys have expired at once.
+constexpr int kSweepTimeFactor = 4;
 
 // A key's slot decides its shard. A scan covers only this one.
 class MakoRows : public Rows {
  public:
   MakoRows(Txn& txn, const std::vector<mako_raft::Table*>& tables) : txn_(txn), tables_(tables) {}
-
-  // The writes with a deadline to this shard.
-  size_t expiring_writes() const { return expiring_writes_; }
 
   // A round trip for each key would hold up the replies to all clients.
   void prefetch(const Transaction& transaction) {
@@ -50,8 +52,6 @@ class MakoRows : public Rows {
 
   void put(const std::string& key, std::string value) override {
     txn_.put(table_of(key), key, value);
-    expiring_writes_ +=
-        Keyspace::deadline_in(value) != 0 && owner_of(key) == mako_raft::Database::shard();
   }
 
   void remove(const std::string& key) override { txn_.remove(table_of(key), key); }
@@ -65,15 +65,13 @@ class MakoRows : public Rows {
   }
 
  private:
-  size_t owner_of(const std::string& key) const {
-    return tables_.size() == 1 ? 0 : shard_of(slot_of(Keyspace::key_in(key)), tables_.size());
+  mako_raft::Table& table_of(const std::string& key) const {
+    if (tables_.size() == 1) return *tables_[0];
+    return *tables_[shard_of(slot_of(Keyspace::key_in(key)), tables_.size())];
   }
-
-  mako_raft::Table& table_of(const std::string& key) const { return *tables_[owner_of(key)]; }
 
   Txn& txn_;
   const std::vector<mako_raft::Table*>& tables_;
-  size_t expiring_writes_ = 0;
 };
 
 }  // namespace
@@ -82,21 +80,20 @@ MakoWorker::MakoWorker(mako_raft::Database& database, const std::vector<mako_raf
     : worker_(database), tables_(tables) {}
 
 std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch) {
-  const mako_raft::Deadline deadline = std::chrono::steady_clock::now() + kTurn;
+  const Clock::time_point start = Clock::now();
+  const mako_raft::Deadline deadline = start + kTurn;
   std::vector<HeldReply> replies;
   std::optional<mako_raft::Receipt> receipt;
   size_t batch_bytes = 0;
   for (const Transaction& transaction : batch) {
     std::string reply;
     size_t bytes_read = 0;
-    size_t expiring_writes = 0;
     const auto attempt = [&](Txn& txn) {
       MakoRows rows(txn, tables_);
       rows.prefetch(transaction);
       Keyspace keys(rows, wall_clock());
       reply = kv::execute(transaction, keys);
       bytes_read = keys.bytes_read();
-      expiring_writes = rows.expiring_writes();
     };
     try {
       receipt = worker_.execute_after(receipt, attempt, deadline);
@@ -110,10 +107,10 @@ std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch
     }
     if (!receipt) break;
     replies.push_back({*receipt, std::move(reply)});
-    unswept_writes_ += expiring_writes;
     batch_bytes += bytes_read;
-    if (batch_bytes >= kBatchReadBytes || std::chrono::steady_clock::now() >= deadline) break;
+    if (batch_bytes >= kBatchReadBytes || Clock::now() >= deadline) break;
   }
+  busy_time_ += Clock::now() - start;
   return replies;
 }
 
@@ -148,8 +145,16 @@ std::optional<Swept> MakoWorker::sweep(uint64_t cursor) {
   return swept;
 }
 
-void MakoWorker::sweep_for_writes() {
-  while (unswept_writes_ >= kWritesPerSweep && sweep(random_())) unswept_writes_ -= kWritesPerSweep;
+void MakoWorker::catch_up_on_sweep() {
+  if (busy_time_ < kSampleInterval) return;
+  const std::chrono::nanoseconds share = kSweepTimeFactor * std::exchange(busy_time_, {});
+  const Clock::time_point end = Clock::now() + std::min<std::chrono::nanoseconds>(share, kTurn);
+  size_t removed = 0;
+  size_t ranges = 0;
+  while (const std::optional<Swept> swept = sweep(random_())) {
+    removed += swept->removed;
+    if (!is_sweep_behind(removed, ++ranges) || Clock::now() >= end) return;
+  }
 }
 
 }  // namespace kv

@@ -3,6 +3,7 @@
 
 #include <mako_raft/worker.h>
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <random>
@@ -32,14 +33,15 @@ class MakoWorker {
   // See Store::sweep. It waits while too many logs are pending, and has no result if this replica
   // does not execute.
   std::optional<Swept> sweep(uint64_t cursor);
-  // Sweeps this shard in proportion to the expiring keys that it has written here. Other shards
-  // sweep for themselves, because a remote scan would hold up all replies for its round trips.
-  void sweep_for_writes();
+  // While the sweep is behind, sweeps for a multiple of the time that `execute` has taken. Counting
+  // writes would miss those of other shards, which no worker here sees. They cannot sweep for this
+  // shard, because a remote scan would hold up all replies for its round trips.
+  void catch_up_on_sweep();
 
  private:
   mako_raft::Worker worker_;
   const std::vector<mako_raft::Table*>& tables_;
-  size_t unswept_writes_ = 0;
+  std::chrono::nanoseconds busy_time_{};
   std::mt19937_64 random_{std::random_device{}()};
 };
 

@@ -5,6 +5,8 @@
 #include <cinttypes>
 #include <cstdio>
 #include <deque>
+#include <random>
+#include <utility>
 
 #include "event_loop.h"
 #include "shard_database.h"
@@ -17,6 +19,14 @@ using mako_raft::ShardResult;
 
 // Far longer than any backlog, because a repeated barrier waits for newer logs again.
 constexpr std::chrono::seconds kBarrierTimeout{60};
+// While the sweep is behind, it removes more than this many keys from a range.
+constexpr size_t kWritesPerRange = Keyspace::kMaxScanKeys / 4;
+
+Transaction sweep_from(uint64_t cursor) {
+  Transaction transaction;
+  transaction.requests.push_back({"sweep", std::to_string(cursor)});
+  return transaction;
+}
 
 Outcome outcome_of(std::string_view response) {
   Outcome outcome;
@@ -66,7 +76,10 @@ class ShardStore : public Store {
 
   void execute(const std::vector<Transaction>& batch, Done done) override {
     std::string bytes = ShardDatabase::encode(batch);
-    if (has_writes(batch)) return write(std::move(bytes), std::move(done));
+    if (has_writes(batch)) {
+      for (const Transaction& transaction : batch) unswept_writes_ += transaction.requests.size();
+      return write(std::move(bytes), std::move(done));
+    }
     after(shard_.read_barrier(kBarrierTimeout),
           [this, bytes = std::move(bytes), done = std::move(done)](const ShardResult& barrier) {
             if (!barrier.is_ok()) return done(outcome_of(barrier));
@@ -76,17 +89,20 @@ class ShardStore : public Store {
 
   void sweep(const std::vector<uint64_t>& cursors, SweepDone done) override {
     std::vector<Transaction> batch;
-    for (const uint64_t cursor : cursors) {
-      batch.emplace_back().requests.push_back({"sweep", std::to_string(cursor)});
-    }
-    execute(batch, [cursors, done = std::move(done)](const Outcome& outcome) {
+    batch.reserve(cursors.size());
+    for (const uint64_t cursor : cursors) batch.push_back(sweep_from(cursor));
+    execute(batch, [this, cursors, done = std::move(done)](const Outcome& outcome) {
       std::vector<Swept> ranges;
+      size_t removed = 0;
       for (const std::string& reply : outcome.replies) {
         // After an error, the walk moves past the keys that have caused it.
         Swept range{cursors[ranges.size()] + (uint64_t{1} << 48), 0};
         std::sscanf(reply.c_str(), "+%" SCNu64 " %zu", &range.cursor, &range.removed);
         ranges.push_back(range);
+        removed += range.removed;
       }
+      const size_t writes = std::exchange(unswept_writes_, 0);
+      if (is_sweep_behind(removed, ranges.size())) catch_up_on_sweep(writes);
       done(ranges);
     });
   }
@@ -99,6 +115,14 @@ class ShardStore : public Store {
   void shut_down() override { shard_.shutdown(); }
 
  private:
+  // Removes about as many keys as `writes` requests may have given a deadline, before any later
+  // batch. Each range is a log, because the rest of a log is left out after it has read 1 MiB.
+  void catch_up_on_sweep(size_t writes) {
+    for (; writes >= kWritesPerRange; writes -= kWritesPerRange) {
+      write(ShardDatabase::encode({sweep_from(random_())}), [](const Outcome&) {});
+    }
+  }
+
   void read(const std::string& batch, const Done& done) {
     const auto response = database_->read(ShardDatabase::log_of(wall_clock(), batch));
     if (!response) return write(batch, done);
@@ -147,7 +171,10 @@ class ShardStore : public Store {
   EventLoop& loop_;
   const std::string process_;
   std::function<void(Topology)> changed_;
-  // At most one for each connection.
+  // The requests in batches that write, since the last sweep.
+  size_t unswept_writes_ = 0;
+  std::mt19937_64 random_{std::random_device{}()};
+  // At most one for each connection, and those of one sweep.
   std::deque<std::pair<std::string, Done>> writes_;
   const std::shared_ptr<ShardDatabase> database_ = std::make_shared<ShardDatabase>();
   mako_raft::Shard shard_;

@@ -39,6 +39,12 @@ struct Swept {
   size_t removed = 0;
 };
 
+// If this holds for the ranges that it has just swept, a store sweeps more in its clients' time.
+// That keeps the overdue keys near a quarter of all, however many connections write.
+inline bool is_sweep_behind(size_t removed, size_t ranges) {
+  return 4 * removed > ranges * Keyspace::kMaxScanKeys;
+}
+
 struct Outcome {
   // For the first transactions of the batch, which are durable and linearizable.
   std::vector<std::string> replies;

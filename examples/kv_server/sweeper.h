@@ -7,7 +7,8 @@
 namespace kv {
 
 // One cursor walks through all keys. While more than a tenth of them are overdue, the sweeper does
-// not pause, and doubles the number of ranges that it samples, to keep up with the writers.
+// not pause, and doubles the number of ranges that it samples. It gets no more turns than one
+// connection, so a busy store must also sweep by itself; see is_sweep_behind.
 class Sweeper {
  public:
   Sweeper(EventLoop& loop, Store& store, const Topology& topology)
