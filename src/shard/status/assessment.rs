@@ -3,9 +3,11 @@
 use crate::config::Topology;
 use crate::shard::report::{self, VoterProblem};
 use crate::types::assessment::{Assessment, LinkEnd, MissingLink, Shortfall, Voter};
+use crate::types::cluster::{ClusterState, ClusterStatus};
 use crate::types::snapshot::DatabaseState;
 
 use super::metrics::{label, Metrics};
+use super::watermark::cluster::other_awaited_shard;
 
 /// The word for a shortfall in the JSON and in metric labels. Programs read it.
 pub fn word(shortfall: Shortfall) -> &'static str {
@@ -69,12 +71,32 @@ pub fn explanation(name: &str, shortfall: Shortfall) -> String {
     format!("{name} {shortfall}. {}.", remedy(shortfall))
 }
 
+/// The same on the leader, which knows what the cluster waits for. A host cannot undo before the next
+/// epoch opens, and a restart would only cost it its database.
+pub(super) fn explanation_in(
+    cluster: Option<&ClusterStatus>,
+    name: &str,
+    shortfall: Shortfall,
+) -> String {
+    let cause = match cluster.map(|it| (it.state, other_awaited_shard(it))) {
+        _ if shortfall != Shortfall::Undoing => return explanation(name, shortfall),
+        Some((ClusterState::Halted, _)) => "is halted".to_owned(),
+        Some((ClusterState::Changing, Some(shard))) => format!("waits for shard {shard}"),
+        _ => return explanation(name, shortfall),
+    };
+    format!("The cluster {cause}, so {name} {shortfall} yet. Leave it running.")
+}
+
 /// For example, "Failure tolerance: 1 replica."
 pub fn tolerance_sentence(tolerance: usize) -> String {
     format!("Failure tolerance: {tolerance} replica{}.", if tolerance == 1 { "" } else { "s" })
 }
 
-pub(super) fn compose(assessment: &Assessment, topology: &Topology) -> report::Assessment {
+pub(super) fn compose(
+    assessment: &Assessment,
+    cluster: Option<&ClusterStatus>,
+    topology: &Topology,
+) -> report::Assessment {
     let voter = |voter: &Voter| {
         let name = topology.name_of(voter.process);
         report::Voter {
@@ -83,7 +105,7 @@ pub(super) fn compose(assessment: &Assessment, topology: &Topology) -> report::A
             counts: voter.shortfall.is_none(),
             drained: voter.is_drained,
             reason: voter.shortfall.map(problem).into(),
-            explanation: voter.shortfall.map(|shortfall| explanation(name, shortfall)),
+            explanation: voter.shortfall.map(|shortfall| explanation_in(cluster, name, shortfall)),
         }
     };
     report::Assessment {

@@ -24,6 +24,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         None => Health::Degraded,
     };
     let assessment = status.and_then(|status| status.assessment.as_ref());
+    let cluster = status.and_then(|status| status.cluster.as_ref());
     let is_named_member =
         settings.shard_name.is_some() && status.is_some_and(|it| it.lineage.is_some());
     Report {
@@ -37,7 +38,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         reason,
         health: health.into(),
         problems,
-        assessment: assessment.map(|it| assessment::compose(it, sample.topology)),
+        assessment: assessment.map(|it| assessment::compose(it, cluster, sample.topology)),
         database: Completeness::of(sample.has_complete_database()).into(),
         replica: status.map(|status| replica(sample, status)),
         processes: sample.peers.iter().map(|view| peer(sample, view)).collect(),
@@ -51,7 +52,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         link_errors: sample.link_errors.iter().map(|it| link_error(sample, it)).collect(),
         database_state: status.map(|status| status.snapshot.database).into(),
         snapshot: status.map(|status| snapshot::compose::snapshot(&status.snapshot, name)),
-        watermark: status.and_then(|status| status.watermark).map(watermark::compose),
+        watermark: status.and_then(watermark::of),
         host_format: status.and_then(|status| status.host_format).map(|it| HostFormat {
             declared: it.declared,
             writable: it.writable,
@@ -76,9 +77,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         control_socket_error: None,
         mixed_durability: sample.mixed_durability(),
         checks: status.and_then(|status| status.check).map(Checks::of),
-        cluster: status
-            .and_then(|status| status.cluster.as_ref())
-            .map(|it| watermark::cluster::compose(it, &sample.refusals)),
+        cluster: cluster.map(|it| watermark::cluster::compose(it, &sample.refusals)),
     }
 }
 

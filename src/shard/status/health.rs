@@ -7,9 +7,10 @@ use crate::shard::report::Checks;
 use crate::types::assessment::Shortfall;
 use crate::types::cluster::ClusterState;
 
-use super::assessment::{explanation, missing_link};
+use super::assessment::{explanation, explanation_in, missing_link};
 use super::sample::Sample;
 use super::snapshot::{self, human_age, human_size};
+use super::watermark::{self, cluster::other_awaited_shard};
 
 /// A disk that is full sooner than this is a problem.
 const DISK_SECONDS_MIN: u64 = 3_600;
@@ -36,12 +37,11 @@ pub(super) fn check_shard(sample: &Sample<'_>) -> Result<(), String> {
             let cluster = status.cluster.as_ref();
             // If this shard is the one that the cluster waits for, its own obstacle says more.
             let is_cause = cluster.is_none_or(|it| {
-                it.waits_for.is_none_or(|shard| shard == it.place.shard)
-                    && it.state != ClusterState::Halted
+                other_awaited_shard(it).is_none() && it.state != ClusterState::Halted
             });
             match status.watermark.and_then(|it| it.obstacle).filter(|_| is_cause) {
                 Some(obstacle) => Err(obstacle.to_owned()),
-                None => cluster.map_or(Ok(()), super::watermark::cluster::check),
+                None => cluster.map_or(Ok(()), watermark::cluster::check),
             }?;
             check_leader(sample, status)
         }
@@ -105,7 +105,7 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
                 .map(|it| format!("{it}.")),
         );
         problems.extend(status.check.and_then(|it| Checks::of(it).problem()));
-        let watermark = status.watermark.and_then(|it| it.problem().or_else(|| it.warning()));
+        let watermark = watermark::of(status).and_then(|it| it.problem.or(it.warning));
         problems.extend(watermark.map(|text| text + "."));
         let peers = sample.peers.iter().map(|peer| peer.process);
         let processes = std::iter::once(sample.topology.me).chain(peers);
@@ -139,7 +139,8 @@ fn process(sample: &Sample<'_>, status: &Status, process: ProcessId) -> Option<S
     let name = sample.name(process);
     let mut voters = status.assessment.iter().flat_map(|assessment| &assessment.voters);
     if let Some(voter) = voters.find(|voter| voter.process == process && voter.is_configured) {
-        return voter.shortfall.map(|shortfall| explanation(name, shortfall));
+        let cluster = status.cluster.as_ref();
+        return voter.shortfall.map(|shortfall| explanation_in(cluster, name, shortfall));
     }
     match sample.peers.iter().find(|peer| peer.process == process) {
         Some(peer) if !peer.is_connected => Some(format!("{name} is not connected.")),

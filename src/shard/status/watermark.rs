@@ -3,10 +3,28 @@
 pub(super) mod cluster;
 
 use super::metrics::Metrics;
+use crate::replica::output::{Role, Status};
 use crate::shard::report::Watermark;
+use crate::types::cluster::ClusterState;
 use crate::types::status::WatermarkStatus;
 
-pub(super) fn compose(status: WatermarkStatus) -> Watermark {
+/// In a cluster, logs also wait for the other shards and for the next epoch. The slowest partition is
+/// blamed only if neither can be the cause, which a follower cannot tell.
+pub(super) fn of(status: &Status) -> Option<Watermark> {
+    let watermark = status.watermark?;
+    let is_own_wait = status.cluster.as_ref().is_none_or(|it| match it.state {
+        ClusterState::Loading => true,
+        ClusterState::Running => {
+            status.role_kind == Role::Leader && cluster::other_awaited_shard(it).is_none()
+        }
+        _ => false,
+    });
+    let slowest = if is_own_wait { watermark.slowest } else { None };
+    let problem = WatermarkStatus { slowest, ..watermark }.problem();
+    Some(Watermark { problem, ..compose(watermark) })
+}
+
+fn compose(status: WatermarkStatus) -> Watermark {
     Watermark {
         timestamp: status.watermark,
         highest_timestamp: status.highest,
@@ -41,7 +59,38 @@ pub(super) fn write(metrics: &mut Metrics, it: &Watermark) {
 mod tests {
     use super::*;
     use crate::ids::{PartitionId, ProcessId};
+    use crate::types::cluster::{ClusterStatus, Place};
     use crate::types::status::TimestampLimit;
+
+    #[test]
+    fn a_partition_is_not_blamed_for_what_may_be_a_wait_for_another_shard() {
+        let slowest = Some(PartitionId(7));
+        let stalled = WatermarkStatus { waited_ms: 6_000, slowest, ..Default::default() };
+        for (role_kind, state, waits_for, is_blamed) in [
+            (Role::Leader, ClusterState::Running, Some(0), true),
+            (Role::Leader, ClusterState::Running, Some(1), false),
+            (Role::Leader, ClusterState::Changing, Some(1), false),
+            (Role::Leader, ClusterState::Halted, Some(0), false),
+            (Role::Follower, ClusterState::Loading, None, true),
+            (Role::Follower, ClusterState::Running, None, false),
+            (Role::Follower, ClusterState::Changing, None, false),
+        ] {
+            let cluster = Some(ClusterStatus {
+                place: Place { name: "bank".to_owned(), shard: 0, shards: 2 },
+                state,
+                epoch: 1,
+                watermark: 0,
+                waits_for,
+                problem: None,
+                failing_calls: None,
+            });
+            let status =
+                Status { role_kind, watermark: Some(stalled), cluster, ..Status::default() };
+            let report = of(&status).unwrap();
+            assert_eq!(report.problem.is_some(), is_blamed, "{role_kind} {state} {waits_for:?}");
+            assert_eq!(report.slowest_partition, Some(7));
+        }
+    }
 
     #[test]
     fn timestamps_give_a_warning_from_half_of_their_limit_and_a_problem_at_it() {

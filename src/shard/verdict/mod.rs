@@ -52,7 +52,12 @@ fn check_service(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
         )));
     }
     if !accepts(answers) {
-        return Err(Problem::Failed(format!("{}The shard accepts no logs. {SEE_MANUAL}", fork())));
+        let cluster = leader(answers).and_then(|it| it.cluster.as_ref());
+        let advice = match cluster.and_then(|it| it.waits_for.filter(|&shard| shard != it.shard)) {
+            Some(shard) => format!("It waits for shard {shard}; see the status of that shard."),
+            None => SEE_MANUAL.to_owned(),
+        };
+        return Err(Problem::Failed(format!("{}The shard accepts no logs. {advice}", fork())));
     }
     Ok(())
 }

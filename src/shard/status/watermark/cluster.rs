@@ -19,6 +19,11 @@ pub fn compose(status: &ClusterStatus, refusals: &[String]) -> ClusterReport {
     }
 }
 
+/// The shard that keeps the cluster from serving, unless it is this one. Only a leader knows.
+pub fn other_awaited_shard(status: &ClusterStatus) -> Option<u16> {
+    status.waits_for.filter(|&shard| shard != status.place.shard)
+}
+
 /// Whether the cluster acknowledges transactions, or else why not.
 pub fn check(status: &ClusterStatus) -> Result<(), String> {
     let reason = match (&status.problem, status.state) {

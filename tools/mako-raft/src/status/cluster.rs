@@ -14,6 +14,16 @@ use crate::Unfinished;
 const HEADS: [&str; 8] =
     ["SHARD", "LEADER", "EPOCH", "STATE", "WATERMARK", "REACHED", "TOLERANCE", "WAITS FOR"];
 
+/// What one round of questions has found in one shard.
+struct ShardFindings {
+    row: [String; HEADS.len()],
+    document: String,
+    warnings: String,
+    /// The shard that its leader waits for.
+    awaited: Option<usize>,
+    conclusion: Result<String, Unfinished>,
+}
+
 pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> {
     let observe = |_, replicas: &_| Mutex::new(Observed::new(replicas));
     let shards = cluster.each(observe);
@@ -33,28 +43,57 @@ pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> 
                     }
                     None => conclude(replicas, answers, arguments),
                 };
-                (row(number, answers), document(answers), warnings(number, answers), conclusion)
+                ShardFindings {
+                    row: row(number, answers),
+                    document: document(answers),
+                    warnings: warnings(number, answers),
+                    awaited: leader(answers)
+                        .and_then(|it| it.cluster.as_ref()?.waits_for)
+                        .map(usize::from),
+                    conclusion,
+                }
             })
         });
+        let order = causes_first(&Vec::from_iter(findings.iter().map(|it| it.awaited)));
         let text = if arguments.json {
-            let documents: Vec<_> = findings.iter().map(|(_, it, ..)| it.trim_end()).collect();
+            let documents: Vec<_> = findings.iter().map(|it| it.document.trim_end()).collect();
             format!("[{}]\n", documents.join(","))
         } else {
-            let rows = findings.iter().map(|(row, ..)| row.clone());
+            let rows = findings.iter().map(|it| it.row.clone());
             let rows: Vec<_> = [HEADS.map(str::to_owned)].into_iter().chain(rows).collect();
-            let notes: String = findings.iter().map(|(_, _, it, _)| it.as_str()).collect();
+            let notes: String = order.iter().map(|&it| findings[it].warnings.as_str()).collect();
             crate::table::format(&rows, 4) + "\n" + &notes
         };
         let summary = || match &arguments.can_stop {
             Some(name) => format!("{} can be stopped in every shard.\n", printable(name)),
             None => format!("The cluster {:?} accepts transactions.\n", cluster.name),
         };
-        Findings { text, conclusion: worst(findings.iter().map(|(.., it)| it)).map(|()| summary()) }
+        let line = |&number: &usize| {
+            let problem = findings[number].conclusion.as_ref().err()?;
+            Some(format!("Shard {number}: {}", problem.text()))
+        };
+        let lines: Vec<String> = order.iter().filter_map(line).collect();
+        let conclusion = match worst(findings.iter().map(|it| &it.conclusion)) {
+            Ok(()) => Ok(summary()),
+            Err(worst) => Err(worst.saying(lines.join("\n"))),
+        };
+        Findings { text, conclusion }
     });
     for (number, shard) in shards.iter().flat_map(Mutex::lock).enumerate() {
         warn_of_setup(&shard, &format!("shard {number}: "));
     }
     result
+}
+
+/// The numbers of the shards, given the one that each waits for. The shards that hold others up come
+/// first, and those that only wait come last, because the operator acts on the first advice.
+pub(super) fn causes_first(awaited: &[Option<usize>]) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..awaited.len()).collect();
+    order.sort_by_key(|&shard| {
+        let waits_for_other = awaited[shard].is_some_and(|other| other != shard);
+        (waits_for_other, !awaited.contains(&Some(shard)))
+    });
+    order
 }
 
 /// The shard's own warnings, and the causes that its own table would show.

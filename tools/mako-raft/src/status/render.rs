@@ -191,8 +191,9 @@ pub fn verdict(answers: &Answers<'_>) -> String {
         return "No replica could be asked.".to_owned();
     }
     if !accepts(answers) {
-        let reasons = answers.iter().flat_map(|(_, answer)| answer);
-        let reason = reasons.filter_map(|answer| answer.reason.as_deref()).next();
+        // A follower knows only the consequences, so the leader's reason comes first.
+        let mut reports = leader(answers).into_iter().chain(reached(answers).map(|(_, it)| it));
+        let reason = reports.find_map(|answer| answer.reason.as_deref());
         let caveat = match 2 * reached(answers).count() < answers.len() {
             true => " That is the view of a minority, because the other replicas were not reached.",
             false => "",

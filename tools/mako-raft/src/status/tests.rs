@@ -276,3 +276,23 @@ fn a_voter_of_an_earlier_release_without_a_data_directory_is_named() {
     let in_cluster = super::cluster::warnings(1, &parsed(&answers));
     assert!(in_cluster.contains("Shard 1: Warning: p2 votes without"), "{in_cluster}");
 }
+
+#[test]
+fn the_leaders_reason_for_an_outage_is_shown_whatever_its_position() {
+    let mut answers = shard();
+    for (position, reason) in ["the cause", "a consequence", "a consequence"].iter().enumerate() {
+        let answer = answer(&mut answers, position);
+        (answer["shard_accepts_logs"], answer["reason"]) = (false.into(), (*reason).into());
+    }
+    answers.reverse();
+    assert!(described(&answers).contains("The shard accepts no logs: the cause."));
+}
+
+#[test]
+fn a_shard_comes_before_those_that_wait_for_it() {
+    use super::cluster::causes_first;
+    assert_eq!(causes_first(&[None, None, None]), [0, 1, 2]);
+    assert_eq!(causes_first(&[Some(1), Some(1)]), [1, 0]);
+    assert_eq!(causes_first(&[Some(1), Some(2), None]), [2, 1, 0]);
+    assert_eq!(causes_first(&[None, Some(2), None]), [2, 0, 1]);
+}

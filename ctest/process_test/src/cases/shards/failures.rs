@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use mako_raft::shard::report::ClusterState;
+use mako_raft::shard::report::{ClusterState, VoterProblem};
 
 use crate::shard::{Plan, Storage};
 use crate::shards::{self, Shards};
@@ -68,9 +68,23 @@ fn a_shard_without_a_majority_stops_the_cluster_and_is_named(plan: Plan) {
     shards[1][region].kill();
     let sentence = "The cluster waits for shard 1, which has no leader";
     shards[0].await_log(region, sentence);
+    let report = shards.wait_for("the leader to await its undo", || {
+        let report = shards[0][region].report();
+        let voters = &report.assessment.as_ref()?.voters;
+        voters.iter().any(|it| it.reason == VoterProblem::Undoing).then_some(report)
+    });
     let status = shards[0].tool(0, "status -f shard.yml", 1);
-    assert!(status.contains(sentence) && !status.contains("callbacks"), "{status}");
-    assert!(shards.tool("status -f cluster.yml", 1).contains("shard 1\n"));
+    for text in [status, report.problems.join("\n")] {
+        assert!(text.contains(sentence) && text.contains("Leave it running"), "{text}");
+        let blames = ["callbacks", "restart", "partition", "recovery.md"];
+        assert!(!blames.iter().any(|it| text.contains(it)), "{text}");
+    }
+    let status = shards.tool("status -f cluster.yml", 1);
+    assert!(status.contains("shard 1\n"), "{status}");
+    for start in ["", "The shard accepts no logs"] {
+        let position = |shard| status.find(&format!("Shard {shard}: {start}")).expect(&status);
+        assert!(position(1) < position(0), "{status}");
+    }
     let metrics = shards[0][region].page("/metrics").unwrap();
     assert!(metrics.contains("mako_raft_cluster_waits_for_shard 1\n"), "{metrics}");
     let fails = |probe| shards[0].up().all(|it| it.page(probe).unwrap() != "ok\n");
@@ -89,7 +103,8 @@ fn a_cluster_halts_after_a_loss_until_that_is_accepted(plan: Plan) {
         let problem = shards.wait_for("the halt", is_halted).problem.unwrap();
         assert!(problem.contains("shard 1 has lost committed entries"), "{problem}");
     }
-    assert!(shards.tool("status -f cluster.yml", 1).contains("halted"));
+    let status = shards.tool("status -f cluster.yml", 1);
+    assert!(status.contains("halted") && !status.contains("restart it"), "{status}");
     let mut pages = shards[0].up().filter_map(|it| it.page("/metrics"));
     assert!(pages.any(|it| it.contains("mako_raft_cluster_halted 1\n")));
     drop(pages);
