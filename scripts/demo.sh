@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs two shards of a bank that executes first, as Mako does, on this machine. A leader is killed under load, and later a whole
-# region. Then an audit adds up the money of both shards, and `mako-raft check` compares the databases.
+# Shows the library on this machine. First, three C++ processes replicate logs through Mako's functions, lose their leader and
+# continue. Then two shards of a bank that executes first, as Mako does, lose a leader and a region under load, and are audited.
 # Installs cmake and a C++ compiler if they are missing.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
@@ -16,6 +16,6 @@ else
   echo "Building without optimisation and TLS. The first build takes about three minutes on two cores."
   configure_tests demo -DCMAKE_BUILD_TYPE=Debug -DMAKO_RAFT_CARGO_PROFILE=demo -DMAKO_RAFT_TLS=OFF
 fi
-build_targets process_test bank_host
+build_targets process_test node bank_host
 echo
 timeout 180 "$build/ctest/process_test/process-test" demo

@@ -14,7 +14,7 @@
 //! - `pods/`: emulated pods, with a DNS server that lags
 //! - `cases/`: the tests that ctest runs
 //! - `soak/`: the long runs of `scripts/soak.sh`
-//! - `demo.rs`: the run that `scripts/demo.sh` shows
+//! - `demo/`: the runs that `scripts/demo.sh` shows
 
 mod backup;
 mod bank;

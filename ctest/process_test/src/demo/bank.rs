@@ -1,4 +1,4 @@
-//! The main job as a timeline: two shards replicate, lose a leader and a region, and are compared.
+//! The bank as a timeline: two shards replicate, lose a leader and a region, and are compared.
 
 use std::time::Instant;
 
@@ -8,7 +8,8 @@ use crate::shards::{self, Shards};
 
 pub fn run(plan: Plan) {
     println!(
-        "Six processes on this machine replicate a bank of two shards, with logs on disk.\n\
+        "2. Failover for transactions\n\n\
+         Six processes on this machine replicate a bank of two shards, with logs on disk.\n\
          Like Mako, it executes transfers before it submits them in batches, and many span the shards.\n\
          Each shard has a replica in the regions localhost, p1 and p2.\n"
     );
