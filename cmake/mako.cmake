@@ -1,14 +1,45 @@
 # The functions that Mako's CMakeLists.txt calls after `mako-raft prepare-mako`, if MAKO_USE_RAFT is ON.
 # Prepared trees outlive a release, so the names and arguments must stay.
 
+if(NOT TARGET mako_raft_allow_mocks)
+  add_library(mako_raft_allow_mocks INTERFACE IMPORTED GLOBAL)
+  target_compile_definitions(mako_raft_allow_mocks INTERFACE MAKO_RAFT_ALLOW_MOCKS)
+endif()
+
 # Sets the variable to the libraries through which a program of add_apps replicates.
-function(mako_raft_select_libraries program variable)
-  # These two use the classes of Mako's own Raft directly.
-  if(program MATCHES "^(deptran_server|testPreferredReplicaLogReplication)$")
-    set(${variable} txlog PARENT_SCOPE)
-  else()
-    set(${variable} rrr MakoRaft::helper PARENT_SCOPE)
-  endif()
+# It is a macro so that the variable ARGV is still that of add_apps, which has the program's sources.
+macro(mako_raft_select_libraries program variable)
+  set(mako_raft_sources "")
+  foreach(mako_raft_source IN LISTS ARGV)
+    list(APPEND mako_raft_sources "${mako_raft_source}")
+  endforeach()
+  mako_raft_libraries_for_sources(${variable} ${mako_raft_sources})
+endmacro()
+
+# Mako's txlog has its RPCs, the classes of its own Paxos and Raft (src/deptran), and the helper that we replace.
+function(mako_raft_libraries_for_sources variable)
+  # The oldest trees have no separate library for the RPCs.
+  set(runtime "$<IF:$<TARGET_EXISTS:rrr>,rrr,txlog>")
+  foreach(source IN LISTS ARGN)
+    get_filename_component(source "${source}" ABSOLUTE)
+    string(FIND "${source}" "${PROJECT_SOURCE_DIR}/src/deptran/" position)
+    if(position EQUAL 0)
+      # The program is Mako's own replication, and calls no helper.
+      set(${variable} txlog PARENT_SCOPE)
+      return()
+    endif()
+    if(EXISTS "${source}" AND NOT IS_DIRECTORY "${source}")
+      file(STRINGS "${source}" includes REGEX "^[ \t]*#[ \t]*include[ \t]*[<\"]([^>\"]*/)?deptran/")
+      # These headers declare only the helper. A semicolon in a comment splits its line.
+      list(FILTER includes INCLUDE REGEX "include.*deptran/")
+      list(FILTER includes EXCLUDE REGEX "deptran/(s_main|raft_main_helper)\\.h")
+      if(includes)
+        # Our helper is compiled into the program, so it takes precedence over the one in txlog.
+        set(runtime txlog)
+      endif()
+    endif()
+  endforeach()
+  set(${variable} "${runtime}" MakoRaft::helper mako_raft_allow_mocks PARENT_SCOPE)
 endfunction()
 
 # Adds the installed examples for Mako, except any for which the tree already has a target.

@@ -431,39 +431,49 @@ std::vector<std::vector<int>>* nc_get_rmw_requests(int par_id) {
 
 // --- the same outside a namespace ---------------------------------------------------------------
 
-std::vector<std::string> setup(int argc, char* argv[]) { return raft_impl::setup(argc, argv); }
-int setup2(int action, int shardIndex) { return raft_impl::setup2(action, shardIndex); }
-std::map<std::string, std::string> getHosts(std::string file) { return raft_impl::getHosts(std::move(file)); }
-void pre_shutdown_step() { raft_impl::pre_shutdown_step(); }
-int shutdown_paxos() { return raft_impl::shutdown_paxos(); }
+// Mako's own helper is a shared library, so a test program can define one of these functions as a mock. With
+// MAKO_RAFT_ALLOW_MOCKS, that works here too. It is not the default, because a second helper could then win unnoticed.
+#ifdef MAKO_RAFT_ALLOW_MOCKS
+#define MAKO_RAFT_GLOBAL __attribute__((weak))
+#else
+#define MAKO_RAFT_GLOBAL
+#endif
 
-void register_for_leader(std::function<void(const char*, int)> callback, uint32_t par_id) {
+MAKO_RAFT_GLOBAL std::vector<std::string> setup(int argc, char* argv[]) { return raft_impl::setup(argc, argv); }
+MAKO_RAFT_GLOBAL int setup2(int action, int shardIndex) { return raft_impl::setup2(action, shardIndex); }
+MAKO_RAFT_GLOBAL std::map<std::string, std::string> getHosts(std::string file) {
+  return raft_impl::getHosts(std::move(file));
+}
+MAKO_RAFT_GLOBAL void pre_shutdown_step() { raft_impl::pre_shutdown_step(); }
+MAKO_RAFT_GLOBAL int shutdown_paxos() { return raft_impl::shutdown_paxos(); }
+
+MAKO_RAFT_GLOBAL void register_for_leader(std::function<void(const char*, int)> callback, uint32_t par_id) {
   raft_impl::register_for_leader(std::move(callback), par_id);
 }
-void register_for_follower(std::function<void(const char*, int)> callback, uint32_t par_id) {
+MAKO_RAFT_GLOBAL void register_for_follower(std::function<void(const char*, int)> callback, uint32_t par_id) {
   raft_impl::register_for_follower(std::move(callback), par_id);
 }
-void register_for_leader_par_id(std::function<void(const char*&, int, int)> callback, uint32_t par_id) {
+MAKO_RAFT_GLOBAL void register_for_leader_par_id(std::function<void(const char*&, int, int)> callback, uint32_t par_id) {
   raft_impl::register_for_leader_par_id(std::move(callback), par_id);
 }
-void register_for_follower_par_id(std::function<void(const char*&, int, int)> callback, uint32_t par_id) {
+MAKO_RAFT_GLOBAL void register_for_follower_par_id(std::function<void(const char*&, int, int)> callback, uint32_t par_id) {
   raft_impl::register_for_follower_par_id(std::move(callback), par_id);
 }
-void register_for_leader_par_id_return(
+MAKO_RAFT_GLOBAL void register_for_leader_par_id_return(
     std::function<int(const char*&, int, int, int,
                       std::queue<std::tuple<int, int, int, int, const char*>>&)>
         callback,
     uint32_t par_id) {
   raft_impl::register_for_leader_par_id_return(std::move(callback), par_id);
 }
-void register_for_follower_par_id_return(
+MAKO_RAFT_GLOBAL void register_for_follower_par_id_return(
     std::function<int(const char*&, int, int, int,
                       std::queue<std::tuple<int, int, int, int, const char*>>&)>
         callback,
     uint32_t par_id) {
   raft_impl::register_for_follower_par_id_return(std::move(callback), par_id);
 }
-void register_leader_election_callback(std::function<void(int)> callback) {
+MAKO_RAFT_GLOBAL void register_leader_election_callback(std::function<void(int)> callback) {
   raft_impl::register_leader_election_callback(std::move(callback));
 }
 
@@ -471,75 +481,78 @@ void register_leader_election_callback(std::function<void(int)> callback) {
 typedef std::queue<std::tuple<std::vector<uint32_t>, int, int, int, const char*>> AugustQueue;
 typedef std::function<std::vector<uint32_t>(const char*&, int, int, int, AugustQueue&)> AugustCallback;
 
-void register_for_leader_par_id_return(AugustCallback callback, uint32_t par_id) {
+MAKO_RAFT_GLOBAL void register_for_leader_par_id_return(AugustCallback callback, uint32_t par_id) {
   register_log("register_for_leader_par_id_return", kLeader,
                ReturnForm<std::vector<uint32_t>>{std::move(callback),
                                                  unreplayed_of<std::vector<uint32_t>>(par_id)},
                par_id);
 }
 
-void register_for_follower_par_id_return(AugustCallback callback, uint32_t par_id) {
+MAKO_RAFT_GLOBAL void register_for_follower_par_id_return(AugustCallback callback, uint32_t par_id) {
   register_log("register_for_follower_par_id_return", kFollower,
                ReturnForm<std::vector<uint32_t>>{std::move(callback),
                                                  unreplayed_of<std::vector<uint32_t>>(par_id)},
                par_id);
 }
 
-void register_snapshot_callbacks_for_partition(uint32_t par_id, janus::RaftCreateSnapshotFn create,
+MAKO_RAFT_GLOBAL void register_snapshot_callbacks_for_partition(uint32_t par_id, janus::RaftCreateSnapshotFn create,
                                                janus::RaftPrepareSnapshotFn prepare) {
   raft_impl::register_snapshot_callbacks_for_partition(par_id, std::move(create), std::move(prepare));
 }
-void register_pause_callbacks(std::function<void()> pause, std::function<void()> resume) {
+MAKO_RAFT_GLOBAL void register_pause_callbacks(std::function<void()> pause, std::function<void()> resume) {
   raft_impl::register_pause_callbacks(std::move(pause), std::move(resume));
 }
-void set_on_step_down(int declaration) { raft_impl::set_on_step_down(declaration); }
+MAKO_RAFT_GLOBAL void set_on_step_down(int declaration) { raft_impl::set_on_step_down(declaration); }
 
-void submit(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
-void add_log(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
-void add_log_without_queue(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
-void add_log_to_nc(const char* log, int len, uint32_t par_id, int /* batch_size */) {
+MAKO_RAFT_GLOBAL void submit(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
+MAKO_RAFT_GLOBAL void add_log(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
+MAKO_RAFT_GLOBAL void add_log_without_queue(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
+MAKO_RAFT_GLOBAL void add_log_to_nc(const char* log, int len, uint32_t par_id, int /* batch_size */) {
   submit_or_drop(log, len, par_id);
 }
 // Of late 2026, declared by that tree's own headers: beside the one above a call with four arguments would be ambiguous.
-bool add_log_to_nc(const char* log, int len, uint32_t par_id, int /* batch_size */, uint16_t* leader_hint_out) {
+MAKO_RAFT_GLOBAL bool add_log_to_nc(const char* log, int len, uint32_t par_id, int /* batch_size */,
+                                    uint16_t* leader_hint_out) {
   return submit_log(log, len, par_id, leader_hint_out);
 }
 
-void wait_for_submit(uint32_t par_id) { raft_impl::wait_for_submit(par_id); }
-int get_outstanding_logs(uint32_t par_id) { return raft_impl::get_outstanding_logs(par_id); }
-int get_database_state(uint32_t par_id) { return raft_impl::get_database_state(par_id); }
-void send_no_ops_for_mark(int epoch) { raft_impl::send_no_ops_for_mark(epoch); }
-void send_no_ops_to_all_workers(int epoch) { raft_impl::send_no_ops_to_all_workers(epoch); }
+MAKO_RAFT_GLOBAL void wait_for_submit(uint32_t par_id) { raft_impl::wait_for_submit(par_id); }
+MAKO_RAFT_GLOBAL int get_outstanding_logs(uint32_t par_id) { return raft_impl::get_outstanding_logs(par_id); }
+MAKO_RAFT_GLOBAL int get_database_state(uint32_t par_id) { return raft_impl::get_database_state(par_id); }
+MAKO_RAFT_GLOBAL void send_no_ops_for_mark(int epoch) { raft_impl::send_no_ops_for_mark(epoch); }
+MAKO_RAFT_GLOBAL void send_no_ops_to_all_workers(int epoch) { raft_impl::send_no_ops_to_all_workers(epoch); }
 
-void set_preferred_leader(int site_id) { raft_impl::set_preferred_leader(site_id); }
-void upgrade_p1_to_leader() { raft_impl::upgrade_p1_to_leader(); }
-int get_epoch() { return raft_impl::get_epoch(); }
-void set_epoch(int epoch) { raft_impl::set_epoch(epoch); }
+MAKO_RAFT_GLOBAL void set_preferred_leader(int site_id) { raft_impl::set_preferred_leader(site_id); }
+MAKO_RAFT_GLOBAL void upgrade_p1_to_leader() { raft_impl::upgrade_p1_to_leader(); }
+MAKO_RAFT_GLOBAL int get_epoch() { return raft_impl::get_epoch(); }
+MAKO_RAFT_GLOBAL void set_epoch(int epoch) { raft_impl::set_epoch(epoch); }
 
-void worker_info_stats(size_t partitions) { raft_impl::worker_info_stats(partitions); }
-void microbench_paxos() { raft_impl::microbench_paxos(); }
-void microbench_paxos_queue() { raft_impl::microbench_paxos_queue(); }
+MAKO_RAFT_GLOBAL void worker_info_stats(size_t partitions) { raft_impl::worker_info_stats(partitions); }
+MAKO_RAFT_GLOBAL void microbench_paxos() { raft_impl::microbench_paxos(); }
+MAKO_RAFT_GLOBAL void microbench_paxos_queue() { raft_impl::microbench_paxos_queue(); }
 
-void nc_setup_server(int nthreads, std::string host) { raft_impl::nc_setup_server(nthreads, std::move(host)); }
-std::vector<std::vector<int>>* nc_get_new_order_requests(int par_id) {
+MAKO_RAFT_GLOBAL void nc_setup_server(int nthreads, std::string host) {
+  raft_impl::nc_setup_server(nthreads, std::move(host));
+}
+MAKO_RAFT_GLOBAL std::vector<std::vector<int>>* nc_get_new_order_requests(int par_id) {
   return raft_impl::nc_get_new_order_requests(par_id);
 }
-std::vector<std::vector<int>>* nc_get_payment_requests(int par_id) {
+MAKO_RAFT_GLOBAL std::vector<std::vector<int>>* nc_get_payment_requests(int par_id) {
   return raft_impl::nc_get_payment_requests(par_id);
 }
-std::vector<std::vector<int>>* nc_get_delivery_requests(int par_id) {
+MAKO_RAFT_GLOBAL std::vector<std::vector<int>>* nc_get_delivery_requests(int par_id) {
   return raft_impl::nc_get_delivery_requests(par_id);
 }
-std::vector<std::vector<int>>* nc_get_order_status_requests(int par_id) {
+MAKO_RAFT_GLOBAL std::vector<std::vector<int>>* nc_get_order_status_requests(int par_id) {
   return raft_impl::nc_get_order_status_requests(par_id);
 }
-std::vector<std::vector<int>>* nc_get_stock_level_requests(int par_id) {
+MAKO_RAFT_GLOBAL std::vector<std::vector<int>>* nc_get_stock_level_requests(int par_id) {
   return raft_impl::nc_get_stock_level_requests(par_id);
 }
-std::vector<std::vector<int>>* nc_get_read_requests(int par_id) {
+MAKO_RAFT_GLOBAL std::vector<std::vector<int>>* nc_get_read_requests(int par_id) {
   return raft_impl::nc_get_read_requests(par_id);
 }
-std::vector<std::vector<int>>* nc_get_rmw_requests(int par_id) {
+MAKO_RAFT_GLOBAL std::vector<std::vector<int>>* nc_get_rmw_requests(int par_id) {
   return raft_impl::nc_get_rmw_requests(par_id);
 }
 

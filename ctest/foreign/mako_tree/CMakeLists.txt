@@ -13,5 +13,5 @@ function(add_apps program source)
   add_dependencies(${program} generated txlog)
 endfunction()
 
-add_apps(deptran_server main.cc caller.cc)
+add_apps(own_raft src/deptran/server.cc caller.cc)
 add_apps(application main.cc caller.cc)

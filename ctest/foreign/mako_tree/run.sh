@@ -8,10 +8,23 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp "$(dirname "$0")/CMakeLists.txt" "$work"
 cd "$work"
-mkdir -p src/mako
-echo 'int get_epoch() { return 0; }' >provider.cc
+mkdir -p src/mako src/deptran examples
+# The exit status of each program shows whose get_epoch it has called. This library's returns 0.
+echo 'int get_epoch() { return 1; } int own_class() { return 0; }' >provider.cc
 echo 'int get_epoch(); int call() { return get_epoch(); }' >caller.cc
-echo 'int call(); int main() { return call(); }' >main.cc
+echo 'int call();' >src/deptran/s_main.h
+echo 'int own_class();' >src/deptran/classes.h
+printf '#include "src/deptran/s_main.h" // one; two\nint main() { return call(); }\n' >main.cc
+echo 'int call(); int main() { return call(); }' >src/deptran/server.cc
+printf '#include "../src/deptran/classes.h"\nint call(); int main() { return own_class() + call(); }\n' >examples/classes.cc
+echo 'int get_epoch() { return 2; }' >examples/mock.cc
+cat >>CMakeLists.txt <<'END'
+add_apps(uses_classes caller.cc examples/classes.cc)
+add_apps(has_mock main.cc caller.cc examples/mock.cc)
+add_apps(never_committed examples/missing.cc)
+END
+# As in a tree that has only Paxos.
+sed -i /^option/d CMakeLists.txt
 
 fail() {
   echo "$*"
@@ -24,17 +37,31 @@ links() {  # links PROGRAM LIBRARY NOT_THIS_LIBRARY
   [[ $needed == *"$2"* && $needed != *"$3"* ]] || fail "$1 must link $2 and not $3: $needed"
 }
 
+exits_with() {  # exits_with PROGRAM STATUS
+  local status=0
+  "build/$1" || status=$?
+  [ "$status" -eq "$2" ] || fail "$1 has called the wrong helper: it exits with $status instead of $2"
+}
+
 "$prefix/bin/mako-raft" prepare-mako --replication-only .
 cmake -S . -B build -G "$generator" -DMAKO_USE_RAFT=ON -DCMAKE_PREFIX_PATH="$prefix"
 cmake --build build --target application
 [ ! -e build/libtxlog.so ] || fail "the application waited for txlog, which it does not link"
 cmake --build build
 links application libmako_raft libtxlog
-links deptran_server libtxlog libmako_raft
+links own_raft libtxlog libmako_raft
+exits_with application 0
+exits_with uses_classes 0
+exits_with has_mock 2
+
+sed -i /rrr/d CMakeLists.txt
+cmake --build build --target application
+exits_with application 0
 
 cmake -B build -DMAKO_USE_RAFT=OFF -DCMAKE_DISABLE_FIND_PACKAGE_MakoRaft=ON
 cmake --build build
 links application libtxlog libmako_raft
+exits_with application 1
 
 # The examples need Mako's headers, so they are only configured. The second call finds targets of their names.
 printf 'mako_raft_add_examples()\nmako_raft_add_examples()\n' >>CMakeLists.txt
