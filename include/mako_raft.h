@@ -1638,6 +1638,9 @@ mako_raft_status mako_raft_get_counters(uint32_t partition,
 // How many partitions the shard has; 0 before setup and after shutdown.
 uint32_t mako_raft_partitions(void);
 
+// Whether this process keeps its Raft log on disk; false before setup and after shutdown.
+bool mako_raft_has_data_dir(void);
+
 // Tells the library how many logs the host's un-replayed queue of `partition` holds: the counter
 // shows it, and a warning is logged when this process becomes the leader while there are any.
 // An unknown partition is ignored.

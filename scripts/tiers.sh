@@ -42,6 +42,7 @@ smoke_tests='
   surface.a_host_of_.*_finds_what_it_uses headers_ee264b32 headers_3ac14c7c headers_9b1a0a26 headers_32ddbe0b
   surface.dbtest_header_loads_a_snapshot_of_ mako_releases
   surface.the_example_bank_of_ mako_bank_3ac14c7c mako_bank_9b1a0a26
+  surface.a_timed_dbtest_(ends_and_runs_again|leaves_shards) mako_dbtest mako_dbtest_narrow
   surface.shard_class shard_class
   kv_server.(redis_cli_|redis_py_continues_|replies_agree_|nothing_is_served_|nothing_is_executed_after_a_redirect) kv_server
   kv_server.the_data_of_ kv_server

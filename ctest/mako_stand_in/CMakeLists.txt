@@ -15,7 +15,7 @@ set_tests_properties(surface.mako_header_parts_on_a_stand_in PROPERTIES TIMEOUT 
 
 mako_raft_stand_in_program(mako_dbtest dbtest.cc)
 mako_raft_stand_in_program(mako_dbtest_narrow dbtest.cc)
-target_compile_definitions(mako_dbtest_narrow PRIVATE STAND_IN_EDITS_OF_0_3_0)
+target_compile_definitions(mako_dbtest_narrow PRIVATE STAND_IN_EDITS_OF_0_3_0 STAND_IN_TREE_3F2C08EC)
 mako_raft_stand_in_program(mako_bank "${MAKO_RAFT_ROOT}/examples/mako_bank.cc")
 # The examples of those releases, unchanged.
 mako_raft_stand_in_program(mako_bank_3ac14c7c mako_bank_3ac14c7c.cc)

@@ -89,6 +89,12 @@ pub extern "C" fn mako_raft_partitions() -> u32 {
     reading(0, helper::partitions)
 }
 
+/// Whether this process keeps its Raft log on disk; false before setup and after shutdown.
+#[no_mangle]
+pub extern "C" fn mako_raft_has_data_dir() -> bool {
+    reading(false, helper::has_data_dir)
+}
+
 /// Tells the library how many logs the host's un-replayed queue of `partition` holds: the counter
 /// shows it, and a warning is logged when this process becomes the leader while there are any.
 /// An unknown partition is ignored.

@@ -66,7 +66,7 @@ pub use submission::{submit, wait_for_submit};
 pub use {
     crate::runtime::Attempt,
     lifecycle::{end_callbacks, shutdown_and_forget},
-    stats::set_unreplayed,
+    stats::{has_data_dir, set_unreplayed},
     submission::{refuse, report_dropped, submit_step, wait_for_submit_step},
 };
 

@@ -11,6 +11,11 @@ pub fn partitions() -> u32 {
     directory::known_partitions().unwrap_or(0)
 }
 
+/// Whether the Raft log is on disk; false before `setup` and after a shutdown.
+pub fn has_data_dir() -> bool {
+    partitions() > 0 && directory::configuration().is_some_and(|it| it.settings.data_dir.is_some())
+}
+
 /// The counters of a partition. After a shutdown they are the last life's, until the next `setup`.
 ///
 /// # Errors

@@ -100,7 +100,9 @@ struct Configuration {
   size_t nshards = 1;
   std::string host;
   int warehouses = 2;
-  bool multi_shard_mode = false;
+#ifndef STAND_IN_TREE_3F2C08EC
+  bool multi_shard_mode = std::getenv("STAND_IN_LOCAL_SHARDS") != nullptr;
+#endif
 };
 }  // namespace transport
 
@@ -118,6 +120,7 @@ class BenchmarkConfig {
   std::string getPaxosProcName() const { return process_; }
   const std::vector<std::string>& getPaxosConfigFile() const { return files_; }
   bool isRunning() const { return is_running_; }
+  uint64_t getRuntime() const { return runtime_; }
   int getIsMicro() const { return 0; }
   size_t getNumErpcServer() const { return rpc_servers_; }
 
@@ -128,12 +131,13 @@ class BenchmarkConfig {
   void setPaxosProcName(std::string value) { process_ = std::move(value); }
   void setPaxosConfigFile(std::vector<std::string> value) { files_ = std::move(value); }
   void setRunning(bool value) { is_running_ = value; }
+  void setRuntime(uint64_t value) { runtime_ = value; }
   void setNumErpcServer(size_t value) { rpc_servers_ = value; }
   void setIsReplicated(int) {}
   void setRunMode(int) {}
   void setOpsPerWorker(uint64_t) {}
 
-#ifdef STAND_IN_EDITS_OF_0_3_0
+#ifdef STAND_IN_TREE_3F2C08EC
   bool waits_for_ready_files() const { return false; }
 #else
   bool waits_for_ready_files() const { return shards_ > 1 && ready_file_seconds_ > 0; }
@@ -146,6 +150,7 @@ class BenchmarkConfig {
   size_t shard_ = 0;
   size_t threads_ = 2;
   size_t rpc_servers_ = 2;
+  uint64_t runtime_ = 2;
   int ready_file_seconds_ = 60;
   std::string process_;
   std::vector<std::string> files_;

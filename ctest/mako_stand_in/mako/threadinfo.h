@@ -13,7 +13,7 @@
 #include "probes.h"
 
 // Nothing in the stand-in advances the epoch.
-#ifdef STAND_IN_EDITS_OF_0_3_0
+#ifdef STAND_IN_TREE_3F2C08EC
 inline std::atomic<uint64_t> globalepoch{1};
 
 namespace stand_in {

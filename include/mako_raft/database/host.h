@@ -43,6 +43,11 @@ constexpr const char* kTimestampsUsedUp =
 // a truncated batch and stops its replica, instead of replaying the later logs wrongly.
 constexpr std::string_view kWideMarker = "wide timestamps";
 
+// The other logs are markers.
+inline bool has_transactions(std::string_view log) {
+  return is_batch(log) && log != kWideMarker && !TableMarker::is_one(log);
+}
+
 // Its thread submits the initial rows of dbtest, whose logs have no timestamp.
 inline thread_local bool is_loader_thread = false;
 
@@ -123,7 +128,7 @@ class Host : public FailoverHost {
     const std::string_view log(data, size);
     if (TableMarker::is_one(log)) return TableMarker::decode(log).timestamp;
     // The initial rows depend on nothing, and must not wait for the partitions that are still idle.
-    if (is_loader_thread || !is_batch(log) || log == kWideMarker) return 0;
+    if (is_loader_thread || !has_transactions(log)) return 0;
     const uint64_t newest = widen(last_timestamp_bits(log), latest_timestamp());
     partitions_.at(partition).note_batch(log, newest, has_new_edits_);
     return newest;

@@ -5,7 +5,9 @@
 #include <semaphore.h>
 #include <signal.h>
 
+#include <chrono>
 #include <cstdint>
+#include <ctime>
 #include <mako.hh>
 #include <stdexcept>
 #include <string>
@@ -22,7 +24,10 @@ class ExitRequest {
  public:
   static void listen(bool to_signals) {
     sem_init(&requested_, 0, 0);
-    if (!to_signals) return;
+    if (to_signals) handle_signals();
+  }
+
+  static void handle_signals() {
     struct sigaction action = {};
     action.sa_handler = [](int) { post(); };
     action.sa_flags = SA_RESTART;
@@ -36,8 +41,23 @@ class ExitRequest {
     while (sem_wait(&requested_) != 0) continue;
   }
 
+  // Returns whether the request has come.
+  static bool wait_for(std::chrono::nanoseconds timeout) {
+    timespec end;
+    clock_gettime(CLOCK_MONOTONIC, &end);
+    const auto nanoseconds = end.tv_nsec + timeout.count();
+    end = {end.tv_sec + nanoseconds / std::nano::den, nanoseconds % std::nano::den};
+    return sem_clockwait(&requested_, CLOCK_MONOTONIC, &end) == 0;
+  }
+
  private:
   static inline sem_t requested_;
+};
+
+// Mako's settings have several shards, but not as a cluster with a process for each replica.
+// The library is still set up when this is thrown.
+struct NotACluster : std::runtime_error {
+  using std::runtime_error::runtime_error;
 };
 
 // Makes Mako the shard that the cluster file says.
@@ -46,8 +66,8 @@ inline void take_place_in_cluster(BenchmarkConfig& settings) {
   const std::string shards = std::to_string(settings.getNshards());
   if (!cluster) {
     if (settings.getNshards() == 1 && settings.getShardIndex() == 0) return;
-    throw std::runtime_error("Mako's file has " + shards +
-                             " shards, but raft.cluster is not set; see docs/mako.md");
+    throw NotACluster("Mako's file has " + shards +
+                      " shards, but raft.cluster is not set; see docs/mako.md");
   }
   if (settings.getNshards() != cluster.shards()) {
     throw std::runtime_error("Mako's file has " + shards + " shards, but the cluster file has " +
@@ -108,17 +128,26 @@ inline void set_up_library(BenchmarkConfig& settings, const ReplicaFiles& replic
   check_thread_ids(settings, "the number of partitions in site.server");
 }
 
+// Older trees, such as 3f2c08ec, have no such mode. Pass 0, which prefers this overload.
+template <class Configuration>
+auto has_several_local_shards(const Configuration& mako, int) -> decltype(mako.multi_shard_mode) {
+  return mako.multi_shard_mode;
+}
+template <class Configuration>
+bool has_several_local_shards(const Configuration&, long) {
+  return false;
+}
+
 // For an application that has filled in Mako's settings.
 inline void set_up_library(BenchmarkConfig& settings) {
   if (settings.getConfig() == nullptr) throw std::runtime_error("--shard-config is missing");
-  if (settings.getConfig()->multi_shard_mode) {
-    throw std::runtime_error(
+  read_shard_files({settings.getPaxosProcName(), settings.getPaxosConfigFile()});
+
+  if (has_several_local_shards(*settings.getConfig(), 0)) {
+    throw NotACluster(
         "several shards in one process are not supported, because they would share Mako's clock; "
         "start a process for each");
   }
-
-  read_shard_files({settings.getPaxosProcName(), settings.getPaxosConfigFile()});
-
   // Mako gives each worker the partition with its number.
   if (mako_raft_partitions() != settings.getNthreads()) {
     throw std::runtime_error("--num-threads is " + std::to_string(settings.getNthreads()) +

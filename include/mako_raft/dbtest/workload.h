@@ -2,6 +2,7 @@
 #ifndef MAKO_RAFT_DBTEST_WORKLOAD_H
 #define MAKO_RAFT_DBTEST_WORKLOAD_H
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstdint>
@@ -11,6 +12,7 @@
 #include <optional>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <thread>
 #include <vector>
 
@@ -18,6 +20,7 @@
 #include "edits.h"
 #include "fatal_errors.h"
 #include "new_order_table.h"
+#include "run_clock.h"
 #include "table_names.h"
 #include "unused_rpcs.h"
 
@@ -26,7 +29,12 @@ namespace mako_raft::dbtest {
 class Workload : public Database {
  public:
   // No client waits for an outcome, so the batches can fill up as in stock Mako.
-  Workload() : Database({std::chrono::milliseconds(50)}, /*needs_new_edits=*/false) {
+  explicit Workload(std::optional<std::chrono::seconds> runtime)
+      : Database({std::chrono::milliseconds(50), /*handles_signals=*/false},
+                 /*needs_new_edits=*/false),
+        clock_(runtime) {
+    // Only now, because Mako's own code takes over if the shards are no cluster.
+    detail::ExitRequest::handle_signals();
     BenchmarkConfig& settings = BenchmarkConfig::getInstance();
     settings.setRunMode(RUNMODE_OPS);
     settings.setOpsPerWorker(UINT64_MAX);
@@ -38,8 +46,24 @@ class Workload : public Database {
     settings.setNshards(shard_count_);
   }
 
-  // Mako prints its report once the workers have exited. That takes a second, so it comes after the
-  // shutdown, and the next leader need not wait for it.
+  RunClock& clock() { return clock_; }
+
+  // Those of other replicas, including the initial rows.
+  uint64_t replayed_batches() const { return replayed_batches_; }
+
+  // The workers have been started in this process, and their report is not printed yet.
+  bool owes_report() const { return owes_report_; }
+
+  // Call it after finish. A failover that drops the last transactions leaves no doubt.
+  bool has_reported_uncertain_transactions() {
+    const std::lock_guard<std::mutex> guard(receipts_mutex_);
+    return std::any_of(last_receipts_.begin(), last_receipts_.end(), [this](Receipt receipt) {
+      return receipt.leadership != 0 && outcome(receipt) == Outcome::kUnknown;
+    });
+  }
+
+  // Mako prints its report once the workers have exited. That takes a second, so the shutdown does
+  // not wait for it, and neither does the next leader.
   void finish() {
     const std::optional<std::string> failure = shut_down();
     cancel_loader();
@@ -70,6 +94,12 @@ class Workload : public Database {
         exit_at_once(detail::describe_missing_edits(edit).c_str());
       }
       return newest;
+    }
+
+    void apply(const CommittedLog& committed) override {
+      Host::apply(committed);
+      const std::string_view log(committed.data, committed.size);
+      if (!committed.is_own && detail::has_transactions(log)) ++workload_.replayed_batches_;
     }
 
     void start_executing(uint64_t after, bool is_takeover) override {
@@ -149,7 +179,14 @@ class Workload : public Database {
   void start_benchmark() {
     const std::lock_guard<std::mutex> guard(benchmark_mutex_);
     if (benchmark_.joinable() || !BenchmarkConfig::getInstance().isRunning()) return;
-    benchmark_ = std::thread([this] { runner_->run(); });
+    // The leader's shutdown at the end of a run elects a successor.
+    if (clock_.synchronize()) return;
+    clock_.start();
+    owes_report_ = true;
+    benchmark_ = std::thread([this] {
+      runner_->run();
+      owes_report_ = false;
+    });
   }
 
   void thread_init(bool is_loader, int source) override {
@@ -160,8 +197,10 @@ class Workload : public Database {
   }
 
   void thread_end() override {
-    if (!detail::is_loader_thread) return Database::thread_end();
-    detail::submit_batch(pending_batch, kLoaderPartition);
+    if (detail::is_loader_thread) return detail::submit_batch(pending_batch, kLoaderPartition);
+    Database::thread_end();
+    const std::lock_guard<std::mutex> guard(receipts_mutex_);
+    last_receipts_.push_back(last_receipt());
   }
 
   bool commit_txn(void* transaction) override {
@@ -215,6 +254,11 @@ class Workload : public Database {
   std::atomic<bool> cancels_loader_{false};
   std::mutex benchmark_mutex_;
   std::thread benchmark_;
+  std::atomic<bool> owes_report_{false};
+  std::mutex receipts_mutex_;
+  std::vector<Receipt> last_receipts_;
+  std::atomic<uint64_t> replayed_batches_{0};
+  RunClock clock_;
 };
 
 }  // namespace mako_raft::dbtest

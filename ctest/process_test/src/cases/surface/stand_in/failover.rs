@@ -23,9 +23,9 @@ cases! {
     dbtest_names_an_error_inside_a_stand_in,
 }
 
-const EXECUTES: &str = "executes";
+pub(super) const EXECUTES: &str = "executes";
 /// `dbtest` with the edits of the manual, and with those of version 0.3.0.
-const WIDE: &str = "mako_dbtest";
+pub(super) const WIDE: &str = "mako_dbtest";
 const NARROW: &str = "mako_dbtest_narrow";
 
 fn a_worker_executes_on_a_stand_in() {
@@ -317,13 +317,13 @@ fn fail_over(shard: &mut Terminals) {
     shard[1].kill();
 }
 
-fn command(shard: &Terminals, i: usize, program: &str) -> Command {
+pub(super) fn command(shard: &Terminals, i: usize, program: &str) -> Command {
     let mut command = shard.command(i, programs::path(program));
     command.args(["shard.yml", shard[i].name()]);
     command
 }
 
-fn start(shard: &mut Terminals, i: usize, program: &str) {
+pub(super) fn start(shard: &mut Terminals, i: usize, program: &str) {
     let mut command = command(shard, i, program);
     command.env("MAKO_RAFT_DATA_DIR", shard.data_dir(i));
     shard[i].start(&command);

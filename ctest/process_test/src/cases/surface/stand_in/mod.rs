@@ -1,6 +1,7 @@
 //! Runs the headers for Mako on `ctest/mako_stand_in`.
 //!
 //! - `failover.rs`: `dbtest` and the example bank. Start here
+//! - `timed_runs.rs`: `dbtest` as Mako's scripts run it
 //! - `peers/`: replicas that take commands, and the calls of earlier versions, for the other tests
 //! - `purging.rs`, `tables.rs`, `calls.rs`: deleted rows, the order of tables, and other shards
 
@@ -16,9 +17,12 @@ mod failover;
 mod peers;
 mod purging;
 mod tables;
+mod timed_runs;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    [failover::CASES, purging::CASES, tables::CASES, calls::CASES].into_iter().flatten()
+    [failover::CASES, timed_runs::CASES, purging::CASES, tables::CASES, calls::CASES]
+        .into_iter()
+        .flatten()
 }
 
 /// Configures shards with two partitions, and starts nothing. Mako's file is `mako.txt`.

@@ -1,0 +1,139 @@
+//! `dbtest` as Mako's scripts run it: nobody sends a signal, and every process must end.
+
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::{Duration, Instant};
+
+use super::failover::{command, start, EXECUTES, WIDE};
+use super::{assert_fails, create_cluster};
+use crate::terminals::{Terminals, ALL};
+
+cases! {
+    a_timed_dbtest_ends_and_runs_again_on_a_stand_in,
+    a_timed_dbtest_ends_after_a_failover_on_a_stand_in,
+    a_timed_dbtest_ends_without_a_majority_on_a_stand_in,
+    a_timed_dbtest_ends_in_a_cluster_on_a_stand_in,
+    a_timed_dbtest_leaves_shards_without_a_cluster_to_a_stand_in,
+}
+
+const REPORTS: &str = "reports";
+const SECONDS: &str = "MAKO_DBTEST_SECONDS";
+
+/// Starts three replicas with data directories. The empty text selects the stand-in's own two seconds.
+fn start_shard(seconds: &str) -> Terminals {
+    let mut shard = Terminals::create();
+    shard.set("TIMED", 1);
+    shard.set(SECONDS, seconds);
+    shard.set("MAKO_RAFT_ELECTION_MS", 1000);
+    shard.configure(3, 2);
+    for i in ALL {
+        start(&mut shard, i, WIDE);
+    }
+    shard
+}
+
+fn last_replay_count(shard: &Terminals, i: usize) -> u64 {
+    let log = shard[i].log();
+    log.rsplit_once("replay_batch:").expect(&log).1.lines().next().unwrap().parse().unwrap()
+}
+
+fn a_timed_dbtest_ends_and_runs_again_on_a_stand_in() {
+    let mut shard = start_shard("");
+    shard.await_line(0, REPORTS);
+    for i in [1, 2] {
+        let line = shard[i].read_line(shard.timeout());
+        assert_eq!(
+            line,
+            Err(RecvTimeoutError::Disconnected),
+            "a follower must end without a report"
+        );
+    }
+    shard.shut_down_all();
+    assert!(!shard[0].log().contains("replay_batch"), "the leader has counted its own batches");
+    let counts = [1, 2].map(|i| last_replay_count(&shard, i));
+
+    // The Raft logs have a whole run, which must not end the next one.
+    let restart = Instant::now();
+    shard.set(SECONDS, 4);
+    for i in ALL {
+        start(&mut shard, i, WIDE);
+    }
+    shard.await_any(&ALL, EXECUTES);
+    for i in [2, 1, 0] {
+        shard.shut_down(i);
+        assert!(restart.elapsed() >= Duration::from_secs(4));
+    }
+    assert!(last_replay_count(&shard, 1) > counts[0] && last_replay_count(&shard, 2) > counts[1]);
+}
+
+fn a_timed_dbtest_ends_after_a_failover_on_a_stand_in() {
+    let mut shard = start_shard("12");
+    shard.await_line(0, EXECUTES);
+    shard.tool("status --wait 60");
+    shard[0].kill();
+    shard.await_any(&[1, 2], EXECUTES);
+
+    // It gets the leadership back, and must keep to the end of the shard's run.
+    shard.set(SECONDS, 1000);
+    start(&mut shard, 0, WIDE);
+    shard.await_line(0, REPORTS);
+    shard.shut_down_all();
+}
+
+fn a_timed_dbtest_ends_without_a_majority_on_a_stand_in() {
+    // Only the leader has a report, which then counts transactions that nobody else has.
+    for (survivor, status) in [(0, 1), (1, 0)] {
+        let mut shard = start_shard("5");
+        shard.await_line(0, EXECUTES);
+        shard.tool("status --wait 60");
+        for i in ALL.into_iter().filter(|&i| i != survivor) {
+            shard[i].kill();
+        }
+        let timeout = shard.timeout();
+        assert_eq!(shard[survivor].await_exit(timeout).code(), Some(status));
+        assert_eq!(shard[survivor].log().contains("transactions that may be lost"), status == 1);
+    }
+}
+
+fn a_timed_dbtest_ends_in_a_cluster_on_a_stand_in() {
+    let mut shards = create_cluster::<2>(3);
+    for shard in &mut shards {
+        shard.set("TIMED", 1);
+        for i in ALL {
+            let mut command = command(shard, i, WIDE);
+            shard[i].start(command.args(["2", "2"]));
+        }
+    }
+    for shard in &mut shards {
+        shard.await_any(&ALL, REPORTS);
+        shard.shut_down_all();
+    }
+}
+
+fn a_timed_dbtest_leaves_shards_without_a_cluster_to_a_stand_in() {
+    let mut shard = Terminals::create();
+    shard.set("TIMED", 1);
+    shard.configure(1, 2);
+    let two_shards = |shard: &Terminals, name: &str, value: &str| {
+        let mut command = command(shard, 0, WIDE);
+        command.args(["2", "2"]).env(name, value);
+        command
+    };
+    let accepted = [(SECONDS, "7", "7 s"), ("STAND_IN_LOCAL_SHARDS", "1", "2 s")];
+    for (run, (name, value, time)) in (1..).zip(accepted) {
+        let command = two_shards(&shard, name, value);
+        shard[0].start(&command);
+        shard.await_line(0, &format!("Mako runs for {time}"));
+        shard.shut_down(0);
+        assert_eq!(shard[0].log().matches("replicated without failover").count(), run);
+    }
+    for (name, value, message) in [
+        ("MAKO_RAFT_DATA_DIR", "data", "raft.cluster is not set"),
+        (SECONDS, "0", "raft.cluster is not set"),
+        (SECONDS, "30s", "MAKO_DBTEST_SECONDS is \"30s\"; expected a whole number"),
+        (SECONDS, "-1", "expected a whole number"),
+        (SECONDS, "2000001", "up to 2000000"),
+    ] {
+        let command = two_shards(&shard, name, value);
+        assert_fails(&mut shard, 0, &command, message);
+    }
+}
