@@ -20,24 +20,35 @@ const SELECT: &str = "mako_raft_select_libraries";
 const EXAMPLES: &str = "mako_raft_add_examples";
 const DISABLE_DISK: &str = "DISABLE_DISK";
 
-/// Returns the edited file, or everything that does not fit. `uses_library` says whether a source
-/// file of the tree includes our headers.
+/// What the tree has at a path that the build file names.
+#[derive(PartialEq)]
+pub enum Source {
+    Missing,
+    /// It includes our headers.
+    NeedsLibrary,
+    Other,
+}
+
+/// Returns the edited file, or everything that does not fit.
 pub fn prepare(
     file: &str,
     mode: Mode,
-    uses_library: &dyn Fn(&str) -> bool,
+    source_at: &dyn Fn(&str) -> Source,
 ) -> Result<String, Vec<String>> {
+    let uses_library = |path: &str| source_at(path) == Source::NeedsLibrary;
     let mut file = file.to_owned();
     // Each change moves the offsets, so the file is parsed again.
     for _ in 0..MAX_CHANGES {
         let commands = parse(&file).map_err(|misfit| vec![misfit])?;
-        let applications = Applications::find(&commands, uses_library);
+        let applications = Applications::find(&commands, &uses_library);
         let build = BuildFile::check(&file, &commands, &applications)?;
         let changed = build
-            .select_libraries()
+            .add_option()
+            .or_else(|| build.select_libraries())
             .or_else(|| build.accept_several_sources())
             .or_else(|| build.find_package())
             .or_else(|| build.guard_hand_edit(&applications))
+            .or_else(|| build.guard_missing_example(source_at))
             .or_else(|| {
                 if mode == Mode::Failover {
                     build.add_examples().or_else(|| build.disable_disk())
@@ -73,8 +84,8 @@ impl<'a> BuildFile<'a> {
         applications: &Applications,
     ) -> Result<Self, Vec<String>> {
         let mut misfits = Vec::new();
-        if !commands.iter().any(|it| it.is("option", OPTION)) {
-            misfits.push(format!("it has no option `{OPTION}`"));
+        if !has_option(commands) && commands.iter().any(|it| it.is("set", OPTION)) {
+            misfits.push(format!("it sets `{OPTION}`, and has no option of that name"));
         }
         let Some(definition) = find_add_apps(commands) else {
             misfits.push("expected one definition of the function `add_apps`".to_owned());
@@ -107,6 +118,18 @@ impl<'a> BuildFile<'a> {
         } else {
             Err(misfits)
         }
+    }
+
+    /// A tree that has only Paxos lacks it. It must precede the other edits, which all test it.
+    fn add_option(&self) -> Option<String> {
+        if has_option(self.commands) {
+            return None;
+        }
+        let project = self.commands.iter().find(|it| it.name == "project");
+        let offset = project.map_or(0, |it| text::next_line(self.file, it.span.end));
+        let line =
+            format!("option({OPTION} \"Replicate with mako-raft instead of Paxos\" OFF)  {MARK}");
+        Some(text::insert_lines(self.file, offset, "", &line))
     }
 
     fn select_libraries(&self) -> Option<String> {
@@ -153,12 +176,30 @@ impl<'a> BuildFile<'a> {
     fn guard_hand_edit(&self, applications: &Applications) -> Option<String> {
         let mut unguarded = self.commands.iter().filter(|it| !it.is_guarded);
         let span = &unguarded.find(|it| finds_package(it) || applications.own(it))?.span;
+        Some(self.enclose(span, &format!("if({OPTION})")))
+    }
+
+    /// Commit 3f2c08ec names an example that it lacks, so CMake generates no target at all.
+    fn guard_missing_example(&self, source_at: &dyn Fn(&str) -> Source) -> Option<String> {
+        self.commands.iter().filter(|it| it.name == "add_apps").find_map(|command| {
+            let (path, _) = command.arguments.get(1)?;
+            // Any other mention may generate the file, or is this guard.
+            let is_missing = path.starts_with("examples/")
+                && !path.contains(['$', ';'])
+                && self.file.matches(path).count() == 1
+                && source_at(path) == Source::Missing;
+            let condition = format!("if(EXISTS \"${{CMAKE_CURRENT_SOURCE_DIR}}/{path}\")  {MARK}");
+            is_missing.then(|| self.enclose(&command.span, &condition))
+        })
+    }
+
+    fn enclose(&self, span: &Range<usize>, condition: &str) -> String {
         let indentation = text::indentation(self.file, span.start);
         let start = text::line_start(self.file, span.start);
         let end = text::next_line(self.file, span.end);
         let file = text::insert_lines(self.file, end, indentation, "endif()");
         let file = text::replace(&file, start..start, "  ");
-        Some(text::insert_lines(&file, start, indentation, &format!("if({OPTION})")))
+        text::insert_lines(&file, start, indentation, condition)
     }
 
     /// They come last, so that a target of the same name that the user has added takes precedence.
@@ -212,6 +253,10 @@ fn find_add_apps(commands: &[Command]) -> Option<Range<usize>> {
     let mut starts = (0..commands.len()).filter(|&it| commands[it].is("function", "add_apps"));
     let start = starts.next().filter(|_| starts.next().is_none())?;
     Some(start..start + commands[start..].iter().position(|it| it.name == "endfunction")?)
+}
+
+fn has_option(commands: &[Command]) -> bool {
+    commands.iter().any(|it| it.is("option", OPTION))
 }
 
 fn links_txlog(command: &Command) -> bool {

@@ -76,9 +76,20 @@ const DBTEST: &[Place] = &[
         edits: &[Insert {
             at: Before("init_env"),
             code: "#ifdef MAKO_USE_RAFT\n\
-                   if (is_replicated) return mako_raft::run_dbtest();\n\
+                   if (is_replicated) {\n  \
+                     if (const auto status = mako_raft::run_dbtest(mako_raft::kTimed)) return *status;\n\
+                   }\n\
                    #endif",
             variants: &[
+                "#ifdef MAKO_USE_RAFT\n\
+                 if (is_replicated) {\n\
+                 if (const auto status = mako_raft::run_dbtest(mako_raft::kTimed)) { return *status; }\n\
+                 }\n\
+                 #endif",
+                // Up to release 0.6.0.
+                "#ifdef MAKO_USE_RAFT\n\
+                 if (is_replicated) return mako_raft::run_dbtest();\n\
+                 #endif",
                 "#ifdef MAKO_USE_RAFT\n\
                  if (is_replicated) { return mako_raft::run_dbtest(); }\n\
                  #endif",

@@ -1,7 +1,8 @@
 //! `mako-raft prepare-mako`: edits Mako's source tree for this library.
 //!
 //! Read `plan.rs` first. `edits.rs` lists the edits of C++, `place.rs` makes them, and
-//! `build_file.rs` makes those of the build. The module uses only the standard library.
+//! `build_file.rs` makes those of the build. `requirements.rs` checks the rest of the tree.
+//! The module uses only the standard library.
 
 mod applications;
 mod build_file;
@@ -11,6 +12,7 @@ mod edits;
 mod place;
 mod plan;
 mod record;
+mod requirements;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -48,9 +50,16 @@ fn run_with(
         return Err(format!("{name} is not the root of Mako's source tree: it has no src/mako"));
     }
     let plan = Plan::new(&tree, sources, mode).map_err(|misfits| {
+        let replication_fits =
+            mode == Mode::Failover && Plan::new(&tree, sources, Mode::ReplicationOnly).is_ok();
+        let advice = if replication_fits {
+            "They are needed only for failover, so the tree can be prepared with --replication-only"
+        } else {
+            "The command knows Mako's commits 3f2c08ec, b362dc08, e08cf1dd and 1cb52c8f"
+        };
         format!(
             "Nothing was changed, because these places in {name} do not fit:\n  {}\n\
-             The command knows Mako's commits 1cb52c8f and b362dc08. See docs/mako-edits.md",
+             {advice}. See docs/mako-edits.md",
             misfits.join("\n  ")
         )
     })?;

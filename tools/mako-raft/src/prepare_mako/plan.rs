@@ -2,13 +2,14 @@
 
 use std::io::ErrorKind;
 
+use super::build_file::Source;
 use super::cmake::OPTION;
 use super::edits::{Sources, DBTEST_FILE};
 use super::place::Place;
 use super::record::{self, Record, Versions};
 use super::tokens::tokenize;
 use super::tree::{Change, Tree};
-use super::{build_file, text, undo, Mode};
+use super::{build_file, requirements, text, undo, Mode};
 
 pub struct Plan {
     changes: Vec<Change>,
@@ -39,6 +40,12 @@ impl Plan {
         for (path, places) in files {
             if let Err(problems) = plan.add_file(tree, path, places, mode) {
                 misfits.extend(problems.iter().map(|problem| format!("{path}: {problem}")));
+            }
+        }
+        // An edited file that cannot be read has been named already.
+        for misfit in requirements::misfits(tree, mode) {
+            if !misfits.contains(&misfit) {
+                misfits.push(misfit);
             }
         }
         if misfits.is_empty() {
@@ -77,15 +84,17 @@ impl Plan {
                 )]
             })?,
         };
-        let uses_library = |source: &str| {
-            source != DBTEST_FILE && tree.read(source).is_ok_and(|it| needs_library(&it))
+        let source_at = |path: &str| match tree.read(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Source::Missing,
+            Ok(source) if path != DBTEST_FILE && needs_library(&source) => Source::NeedsLibrary,
+            _ => Source::Other,
         };
         let new = match mode {
             Mode::Undo => {
                 self.check_no_marks(&start, &current).map_err(|misfit| vec![misfit])?;
                 start
             }
-            _ if path == build_file::PATH => build_file::prepare(&start, mode, &uses_library)?,
+            _ if path == build_file::PATH => build_file::prepare(&start, mode, &source_at)?,
             Mode::Failover => prepare_source(start, places)?,
             // These edits by hand need their guards in either mode.
             Mode::ReplicationOnly

@@ -1,5 +1,6 @@
 //! Trees that were edited as earlier manuals said, more or less.
 
+use super::super::build_file::Source;
 use super::super::tokens::fingerprint;
 use super::super::Mode::{Failover, ReplicationOnly};
 use super::super::{build_file, cmake};
@@ -54,7 +55,7 @@ fn other_differences_are_refused() {
         ("sync_util.hh", "int64_t", "int32_t"),
         ("tpcc.cc", "31", "30"),
         ("Transaction.cc", "pending_batch =", "if (a) pending_batch ="),
-        ("dbtest.cc", "return mako_raft", "mako_raft"),
+        ("dbtest.cc", "return *status", "*status"),
     ] {
         let model = Model::edited_by_hand();
         model.replace(name, old, new);
@@ -109,7 +110,7 @@ fn the_build_file_gets_its_guards() {
 #[test]
 fn failover_turns_off_the_disk_unless_the_user_has_set_it() {
     let test = "if(DISABLE_DISK)\nendif()\n";
-    let prepare = |file: &str, mode| build_file::prepare(file, mode, &|_| false).unwrap();
+    let prepare = |file: &str, mode| build_file::prepare(file, mode, &|_| Source::Other).unwrap();
     let model = Model::unedited();
     model.replace(BUILD, "OFF)\n", &format!("OFF)\n{test}"));
     let file = model.round_trip(Failover, BUILD);
@@ -133,7 +134,8 @@ fn a_build_file_that_cannot_select_is_refused() {
         ("endfunction()", "endfunction(", "complete command"),
         ("program source)", "program source) #[[\n]]", "no effect"),
     ] {
-        let misfits = build_file::prepare(&BUILD_FILE.replace(old, new), Failover, &|_| false);
+        let misfits =
+            build_file::prepare(&BUILD_FILE.replace(old, new), Failover, &|_| Source::Other);
         assert!(misfits.unwrap_err().concat().contains(problem), "{problem}");
     }
 }
@@ -142,7 +144,10 @@ fn a_build_file_that_cannot_select_is_refused() {
 fn uses_of_an_application_are_guarded_or_named() {
     let prepare = |line: &str| {
         let file = format!("{BUILD_FILE}add_apps(shop shop.cc)\n{line}\n");
-        build_file::prepare(&file, Failover, &|source| source == "shop.cc")
+        build_file::prepare(&file, Failover, &|path| match path {
+            "shop.cc" => Source::NeedsLibrary,
+            _ => Source::Other,
+        })
     };
     for line in [
         "set_property(TARGET shop PROPERTY A b)",
@@ -172,7 +177,7 @@ fn a_refusal_gives_the_expected_code_and_its_place() {
     model.replace("Transaction.cc", "void", "StringAllocator* pending_batch;\nvoid");
     model.replace("sync_util.hh", "int", "long");
     let parts = [
-        "`if (is_replicated) return mako_raft::run_dbtest();`, `#endif` before `init_env`",
+        "run_dbtest(mako_raft::kTimed)) return *status;`, `}`, `#endif` before `init_env`",
         "`thread_local StringAllocator* pending_batch;` after the includes",
         "`int64_t local_replica_id` instead of `int local_replica_id`",
     ];
@@ -185,7 +190,7 @@ fn other_forms_of_the_directives_are_accepted() {
     model.replace("dbtest.cc", "<mako.hh>", "\"mako.hh\"");
     model.replace("dbtest.cc", "#ifdef MAKO_USE_RAFT", "#if defined(MAKO_USE_RAFT)");
     assert_eq!(model.round_trip(Failover, "dbtest.cc"), model.read("dbtest.cc"));
-    let call = "return mako_raft::run_dbtest();";
+    let call = "return *status;";
     model.replace("dbtest.cc", call, &format!("{{ {call} }}"));
     assert_eq!(model.round_trip(Failover, "dbtest.cc").matches("#endif").count(), 2);
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::hash::{Hash, Hasher};
 
+use super::super::edits::SOURCES;
 use super::super::Mode::{Failover, ReplicationOnly, Undo};
 use super::super::{diff, record};
 use super::{Model, BUILD};
@@ -70,7 +71,8 @@ fn a_record_of_another_branch_blocks_nothing() {
 #[test]
 fn a_reformatted_or_altered_edit_is_not_taken_for_absent() {
     let model = prepared();
-    for (path, text) in tracked(&model).iter().filter(|(path, _)| *path != BUILD) {
+    for (path, _) in SOURCES {
+        let text = &model.read(path);
         model.write(path, &text.replace(';', "\n;").replace(' ', "\n"));
         model.refuses(Undo, &[path, "a later change"]);
         model.write(path, text);

@@ -3,6 +3,7 @@
 mod files;
 mod hand_edits;
 mod later_changes;
+mod trees;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,6 +12,7 @@ use std::sync::LazyLock;
 
 use super::edits::SOURCES;
 use super::place::{Check, Place};
+use super::requirements::NAMES;
 use super::{run_with, text, tokens, Mode};
 
 const BUILD: &str = "CMakeLists.txt";
@@ -23,7 +25,14 @@ fn sources(omitted: char) -> BTreeMap<String, String> {
         let lines = body.split_inclusive('\n').filter(|line| !line.starts_with(omitted));
         (format!("src/mako/{path}"), lines.map(|line| &line[1..]).collect())
     };
-    include_str!("model.txt").split("== ").skip(1).map(file).collect()
+    with_required_names(include_str!("model.txt").split("== ").skip(1).map(file).collect())
+}
+
+fn with_required_names(mut files: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    for &(path, names) in NAMES {
+        *files.entry(path.to_owned()).or_default() += &format!("uses({names});\n");
+    }
+    files
 }
 
 static PLACES: LazyLock<Vec<(&str, &[Place])>> = LazyLock::new(|| {
@@ -55,7 +64,6 @@ impl Model {
         let model = Self(tempfile::tempdir().unwrap());
         model.write(BUILD, BUILD_FILE);
         for (path, text) in sources {
-            fs::create_dir_all(model.path(&path).parent().unwrap()).unwrap();
             model.write(&path, &text);
         }
         model
@@ -72,6 +80,7 @@ impl Model {
     }
 
     fn write(&self, name: &str, contents: &str) {
+        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
         fs::write(self.path(name), text::encode(contents)).unwrap();
     }
 

@@ -1,0 +1,118 @@
+//! The differences between Mako's trees, and trees that an earlier release has prepared.
+
+use std::fs;
+use std::path::Path;
+
+use super::super::record::Versions;
+use super::super::requirements::NAMES;
+use super::super::Mode::{Failover, ReplicationOnly, Undo};
+use super::super::{cmake, record, run_with, tokens};
+use super::{sources, with_required_names, Model, BUILD, PLACES};
+
+#[test]
+fn a_tree_with_only_paxos_gets_the_option_before_its_first_use() {
+    for mode in [Failover, ReplicationOnly] {
+        let model = Model::unedited();
+        let option =
+            model.read(BUILD).lines().find(|it| it.starts_with("option")).unwrap().to_owned();
+        model.replace(BUILD, &option, "if(DISABLE_DISK)\nendif()");
+        let file = model.round_trip(mode, BUILD);
+        let commands = cmake::parse(&file).unwrap();
+        let first = commands.iter().find(|it| it.has(cmake::OPTION)).unwrap();
+        assert!(first.name == "option" && first.has("OFF"), "{file}");
+    }
+}
+
+#[test]
+fn only_an_example_that_nothing_provides_is_guarded() {
+    let model = Model::unedited();
+    model.write("examples/present.cc", "");
+    let programs = "add_apps(a examples/present.cc)\nadd_apps(b examples/missing.cc)\n\
+                    configure_file(c.in examples/made.cc)\nadd_apps(c examples/made.cc)\n";
+    model.write(BUILD, &(model.read(BUILD) + programs));
+    let file = model.round_trip(Failover, BUILD);
+    let commands = cmake::parse(&file).unwrap();
+    let guards = commands.windows(2).filter(|it| it[0].is("if", "EXISTS"));
+    assert_eq!(guards.map(|it| it[1].first()).collect::<Vec<_>>(), ["b"], "{file}");
+}
+
+#[test]
+fn a_tree_that_lacks_a_required_name_is_offered_replication_only() {
+    let model = Model::unedited();
+    model.replace("src/mako/benchmarks/benchmark_config.h", "getRuntime", "/* getRuntime */");
+    model.refuses(Failover, &["benchmark_config.h: it lacks `getRuntime`,", "--replication-only"]);
+    model.round_trip(ReplicationOnly, BUILD);
+
+    model.replace(BUILD, "m txlog", "m");
+    let error = run_with(&PLACES, model.0.path(), Failover, false).unwrap_err();
+    assert!(!error.contains("--replication-only"), "{error}");
+}
+
+#[test]
+fn a_tree_that_declares_the_helper_twice_is_refused() {
+    let model = Model::unedited();
+    model.write("src/mako/mako.hh", "#include \"deptran/raft_main_helper.h\"\n");
+    model.write("src/deptran/s_main.h", "int setup2(int action = 0);\n");
+    model.refuses(Failover, &["s_main.h"]);
+    model.refuses(ReplicationOnly, &["s_main.h"]);
+    model.write("src/deptran/s_main.h", "#include \"raft_main_helper.h\"\n");
+    model.round_trip(Failover, BUILD);
+}
+
+fn text_below(path: &Path) -> String {
+    match path.read_dir() {
+        Ok(entries) => entries.map(|entry| text_below(&entry.unwrap().path())).collect(),
+        Err(_) => fs::read_to_string(path).unwrap(),
+    }
+}
+
+/// A member of Mako that the headers begin to use must be detected by them, or be required.
+#[test]
+fn the_required_names_follow_the_headers() {
+    let headers =
+        text_below(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../include/mako_raft"));
+    let tokens = tokens::tokenize(&headers);
+    let words: Vec<&str> = tokens.iter().map(|token| &*token.spelling).collect();
+    let required: Vec<&str> = NAMES.iter().flat_map(|(_, names)| names.split(' ')).collect();
+    for name in &required {
+        assert!(words.contains(name), "no header uses {name}");
+    }
+    for (index, &name) in words.iter().enumerate() {
+        let is_of_mako = match words[..index] {
+            [.., "mako" | "TThread" | "sync_logger", "::"] => true,
+            [.., "getInstance", "(", ")", "."] => true,
+            [.., "settings", "."] => words[index + 1] == "(",
+            _ => false,
+        };
+        if is_of_mako && !required.contains(&name) {
+            let detection = format!("decltype(settings.{name}(");
+            assert!(headers.contains(&detection), "{name} is neither required nor detected");
+        }
+    }
+}
+
+/// The file is the record that release 0.6.0 left in the model, and must never be regenerated.
+#[test]
+fn a_tree_of_32ddbe0b_can_be_prepared_again_and_undone() {
+    let recorded = include_str!("record_32ddbe0b.txt");
+    let files = record::parse(recorded).unwrap();
+    let tree = |version: fn(&Versions) -> &String| {
+        let texts =
+            files.iter().map(|(path, entries)| (path.clone(), version(&entries[0]).clone()));
+        Model::with(with_required_names(texts.collect()))
+    };
+    for is_prepared_again in [false, true] {
+        let model = tree(|file| &file.prepared);
+        model.write(record::PATH, recorded);
+        if is_prepared_again {
+            // Its build file is that of today, which ctest/foreign builds with the package.
+            let output = model.run(Failover);
+            let changed: Vec<_> =
+                output.lines().filter_map(|it| it.strip_prefix("Changed ")).collect();
+            assert_eq!(changed, ["src/mako/benchmarks/dbtest.cc"]);
+            assert_eq!(model.read(changed[0]), sources('-')[changed[0]]);
+        }
+        model.run(Undo);
+        assert_eq!(model.contents(), tree(|file| &file.original).contents());
+    }
+}
