@@ -58,12 +58,23 @@ inline void execute(abstract_db* database, const TpccTables& tables) {
   if (count % 300 == 299) std::puts("executes");
 }
 
+inline int client_key() {
+#ifdef STAND_IN_TREE_3F2C08EC
+  return TThread::partition;
+#else
+  const BenchmarkConfig& settings = BenchmarkConfig::getInstance();
+  return static_cast<int>(settings.getShardIndex()) * settings.getConfig()->warehouses +
+         TThread::partition;
+#endif
+}
+
 inline void work(abstract_db* database, const TpccTables& tables) {
   const ThreadScope scope(*database, false);
   maybe_throw(*database, "worker");
   if (BenchmarkConfig::getInstance().waits_for_ready_files()) {
     fail("the workers would wait for files of the other shards");
   }
+  if (shardClientAll.count(client_key()) == 0) fail("the workers would insert into a map at once");
   str_arena arena;
   while (BenchmarkConfig::getInstance().isRunning()) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1));  // limits the load

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <unordered_map>
 #include <utility>
 
 #include "probes.h"
@@ -44,5 +45,7 @@ class ShardClient {
 };
 
 }  // namespace mako
+
+inline std::unordered_map<int, mako::ShardClient*> shardClientAll;
 
 #endif

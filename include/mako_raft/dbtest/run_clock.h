@@ -52,14 +52,18 @@ class RunClock {
   // Without a runtime, this replica ignores the others and never ends.
   explicit RunClock(std::optional<std::chrono::seconds> runtime) : runtime_(runtime) {}
 
-  // It has no effect if this replica has heard of a run already.
-  void start() {
-    const std::lock_guard<std::mutex> guard(mutex_);
-    if (runtime_ && end_ == kNoDeadline) end_ = Clock::now() + *runtime_;
-  }
+  // Begins a run, unless this replica has heard of one. Returns false if that one is over.
+  bool start() { return !exchange(/*begins_run=*/true); }
 
   // Call it regularly. Returns true once the time is up.
-  bool synchronize() {
+  bool synchronize() { return exchange(/*begins_run=*/false); }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  static constexpr std::string_view kPrefix = "dbtest_ms_left=";
+
+  bool exchange(bool begins_run) {
     if (!runtime_) return false;
     const std::lock_guard<std::mutex> guard(mutex_);
     const Clock::time_point now = Clock::now();
@@ -70,17 +74,15 @@ class RunClock {
       if (!left || (*left == 0 && end_ == kNoDeadline)) continue;
       end_ = std::min(end_, now + std::chrono::milliseconds(*left));
     }
-    if (end_ == kNoDeadline) return false;
+    if (end_ == kNoDeadline) {
+      if (!begins_run) return false;
+      end_ = now + *runtime_;
+    }
     // Rounded up, or the end would come closer with each exchange.
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(std::max(end_, now) - now);
     mako_raft_publish((std::string(kPrefix) + std::to_string(left.count())).c_str());
     return end_ <= now;
   }
-
- private:
-  using Clock = std::chrono::steady_clock;
-
-  static constexpr std::string_view kPrefix = "dbtest_ms_left=";
 
   const std::optional<std::chrono::seconds> runtime_;
   std::mutex mutex_;

@@ -8,7 +8,11 @@
 #include <mako.hh>
 #include <map>
 #include <new>
+#include <unordered_map>
 #include <utility>
+
+// Defined in Mako's bench.cc, which has no header for it.
+extern std::unordered_map<int, mako::ShardClient*> shardClientAll;
 
 namespace mako_raft::dbtest {
 
@@ -42,7 +46,8 @@ class UnconnectedTransport : public Transport {
 };
 
 // A worker of dbtest asks its client for statistics when it ends, so it needs one. The only
-// constructor listens on a port, so this one is not constructed. Mako uses just these two members.
+// constructor listens on a port, so this one is not constructed. Mako uses just these two members,
+// provided that its `stop` returns early; `prepare-mako` adds that to the trees that lack it.
 inline mako::ShardClient* unconnected_client() {
   struct Members : mako::ShardClient {
     static Transport*& transport_of(mako::ShardClient& client) {
@@ -58,6 +63,16 @@ inline mako::ShardClient* unconnected_client() {
     return made;
   }();
   return client;
+}
+
+// Mako's workers all insert their clients into that map at once, without a lock. With the entries
+// in place, they only assign. Newer trees count a worker's key across the shards.
+inline void reserve_client_entries(BenchmarkConfig& settings) {
+  const int workers = static_cast<int>(settings.getNthreads());
+  const int first = static_cast<int>(settings.getShardIndex()) * settings.getConfig()->warehouses;
+  for (int worker = 0; worker < workers; ++worker) {
+    shardClientAll[worker] = shardClientAll[first + worker] = unconnected_client();
+  }
 }
 
 }  // namespace mako_raft::dbtest

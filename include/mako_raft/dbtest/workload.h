@@ -40,6 +40,7 @@ class Workload : public Database {
     settings.setOpsPerWorker(UINT64_MAX);
     disable_ready_files(settings, 0);
     settings.setNumErpcServer(0);
+    reserve_client_entries(settings);
     // This opens the tables, but starts no worker yet.
     runner_ = start_workers_tpcc(1, this, static_cast<int>(settings.getNthreads()));
     runner_->f_mode = 1;  // populate() runs the loaders instead
@@ -180,8 +181,7 @@ class Workload : public Database {
     const std::lock_guard<std::mutex> guard(benchmark_mutex_);
     if (benchmark_.joinable() || !BenchmarkConfig::getInstance().isRunning()) return;
     // The leader's shutdown at the end of a run elects a successor.
-    if (clock_.synchronize()) return;
-    clock_.start();
+    if (!clock_.start()) return;
     owes_report_ = true;
     benchmark_ = std::thread([this] {
       runner_->run();

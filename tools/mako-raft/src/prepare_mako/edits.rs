@@ -25,12 +25,13 @@ pub const SOURCES: Sources = &[
     ("src/mako/benchmarks/sync_util_init.cc", &[CLOCK_DEFINITION]),
     ("src/mako/benchmarks/tpcc.cc", TPCC),
     ("src/mako/lib/common.h", &[ROW_TIMESTAMP]),
+    ("src/mako/lib/shardClient.cc", &[STOPPED_CLIENT]),
     ("src/mako/masstree/kvthread.cc", &[RCU]),
     ("src/mako/masstree/masstree_get.hh", &[DELETED_LAYER]),
     ("src/mako/masstree/masstree_remove.hh", REMOVAL),
     ("src/mako/masstree/masstree_scan.hh", &[REVERSE_SCAN]),
     ("src/mako/masstree/masstree_struct.hh", EMPTY_NODES),
-    ("src/mako/masstree/nodeversion.hh", &[TRY_LOCK]),
+    ("src/mako/masstree/nodeversion.hh", &[TRY_LOCK, SINGLE_THREADED_TRY_LOCK]),
 ];
 
 const fn insert(at: Anchor, code: &'static str) -> Edit {
@@ -109,6 +110,16 @@ const TPCC: &[Place] = &[
         "ts = (1u << 31) + sync_util::sync_logger::local_replica_id;"
     ),
 ];
+
+const STOPPED_CLIENT: Place = Place {
+    scope: Some("ShardClient::stop"),
+    edits: &[Insert {
+        at: After("{"),
+        code: "if (stopped) { return; }",
+        variants: &["if (stopped) return;"],
+    }],
+    check: Once("if (stopped)"),
+};
 
 const PENDING_BATCH: &[Place] = &[
     Place {
@@ -238,6 +249,16 @@ const TRY_LOCK: Place = Place {
          return !(x & P::lock_bit) && bool_cmpxchg(&v_, x, x | P::lock_bit); }",
     )],
     check: Known(&[0xac8e_baee_7a6c_d501]),
+};
+
+const SINGLE_THREADED_TRY_LOCK: Place = Place {
+    scope: Some("class singlethreaded_nodeversion"),
+    edits: &[Insert {
+        at: After("P::value_type"),
+        code: "bool try_lock() { return true; }",
+        variants: &["bool try_lock() const { return true; }"],
+    }],
+    check: Once("try_lock"),
 };
 
 const REMOVAL: &[Place] = &[

@@ -94,12 +94,20 @@ fn the_required_names_follow_the_headers() {
 /// The file is the record that release 0.6.0 left in the model, and must never be regenerated.
 #[test]
 fn a_tree_of_32ddbe0b_can_be_prepared_again_and_undone() {
+    const NODE_VERSIONS: &str = "src/mako/masstree/nodeversion.hh";
     let recorded = include_str!("record_32ddbe0b.txt");
     let files = record::parse(recorded).unwrap();
     let tree = |version: fn(&Versions) -> &String| {
         let texts =
             files.iter().map(|(path, entries)| (path.clone(), version(&entries[0]).clone()));
-        Model::with(with_required_names(texts.collect()))
+        // That release left the other files as they were.
+        let mut tree = sources('+');
+        tree.extend(with_required_names(texts.collect()));
+        // Its model had only the first of the two classes in this file.
+        let second_class =
+            sources('+')[NODE_VERSIONS].split_inclusive("};\n").nth(1).unwrap().to_owned();
+        *tree.get_mut(NODE_VERSIONS).unwrap() += &second_class;
+        Model::with(tree)
     };
     for is_prepared_again in [false, true] {
         let model = tree(|file| &file.prepared);
@@ -109,8 +117,13 @@ fn a_tree_of_32ddbe0b_can_be_prepared_again_and_undone() {
             let output = model.run(Failover);
             let changed: Vec<_> =
                 output.lines().filter_map(|it| it.strip_prefix("Changed ")).collect();
-            assert_eq!(changed, ["src/mako/benchmarks/dbtest.cc"]);
-            assert_eq!(model.read(changed[0]), sources('-')[changed[0]]);
+            assert_eq!(
+                changed,
+                ["src/mako/benchmarks/dbtest.cc", "src/mako/lib/shardClient.cc", NODE_VERSIONS]
+            );
+            for path in changed {
+                assert_eq!(model.read(path), sources('-')[path]);
+            }
         }
         model.run(Undo);
         assert_eq!(model.contents(), tree(|file| &file.original).contents());
