@@ -9,29 +9,30 @@ endif()
 # Sets the variable to the libraries through which a program of add_apps replicates.
 # It is a macro so that the variable ARGV is still that of add_apps, which has the program's sources.
 macro(mako_raft_select_libraries program variable)
-  set(mako_raft_sources "")
-  foreach(mako_raft_source IN LISTS ARGV)
-    list(APPEND mako_raft_sources "${mako_raft_source}")
+  set(mako_raft_arguments "")
+  foreach(mako_raft_argument IN LISTS ARGV)
+    list(APPEND mako_raft_arguments "${mako_raft_argument}")
   endforeach()
-  mako_raft_libraries_for_sources(${variable} ${mako_raft_sources})
+  mako_raft_libraries_for_app(${variable} ${mako_raft_arguments})
 endmacro()
 
 # Mako's txlog has its RPCs, the classes of its own Paxos and Raft (src/deptran), and the helper that we replace.
-function(mako_raft_libraries_for_sources variable)
+function(mako_raft_libraries_for_app variable)
+  list(POP_FRONT ARGN program main)
+  get_filename_component(main "${main}" ABSOLUTE)
+  string(FIND "${main}" "${PROJECT_SOURCE_DIR}/src/deptran/" position)
+  if(position EQUAL 0)
+    # The program is Mako's own replication, and calls no helper.
+    set(${variable} txlog PARENT_SCOPE)
+    return()
+  endif()
   # The oldest trees have no separate library for the RPCs.
   set(runtime "$<IF:$<TARGET_EXISTS:rrr>,rrr,txlog>")
-  foreach(source IN LISTS ARGN)
+  foreach(source IN LISTS main ARGN)
     get_filename_component(source "${source}" ABSOLUTE)
-    string(FIND "${source}" "${PROJECT_SOURCE_DIR}/src/deptran/" position)
-    if(position EQUAL 0)
-      # The program is Mako's own replication, and calls no helper.
-      set(${variable} txlog PARENT_SCOPE)
-      return()
-    endif()
     if(EXISTS "${source}" AND NOT IS_DIRECTORY "${source}")
       file(STRINGS "${source}" includes REGEX "^[ \t]*#[ \t]*include[ \t]*[<\"]([^>\"]*/)?deptran/")
-      # These headers declare only the helper. A semicolon in a comment splits its line.
-      list(FILTER includes INCLUDE REGEX "include.*deptran/")
+      # These headers declare only the helper.
       list(FILTER includes EXCLUDE REGEX "deptran/(s_main|raft_main_helper)\\.h")
       if(includes)
         # Our helper is compiled into the program, so it takes precedence over the one in txlog.

@@ -65,6 +65,8 @@ exits_with application 1
 
 # The examples need Mako's headers, so they are only configured. The second call finds targets of their names.
 printf 'mako_raft_add_examples()\nmako_raft_add_examples()\n' >>CMakeLists.txt
+# Outside add_apps, the selection has no sources to look at.
+echo 'mako_raft_select_libraries(own_program libraries)' >>CMakeLists.txt
 cmake -B build -DMAKO_USE_RAFT=ON -DCMAKE_DISABLE_FIND_PACKAGE_MakoRaft=OFF -DCMAKE_EXPORT_COMPILE_COMMANDS=ON
 commands=$(<build/compile_commands.json)
 for source in mako_bank.cc kv_server/main.cc kv_server/mako_store.cc; do

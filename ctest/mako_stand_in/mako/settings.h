@@ -150,7 +150,7 @@ class BenchmarkConfig {
   size_t shard_ = 0;
   size_t threads_ = 2;
   size_t rpc_servers_ = 2;
-  uint64_t runtime_ = 2;
+  uint64_t runtime_ = 5;
   int ready_file_seconds_ = 60;
   std::string process_;
   std::vector<std::string> files_;

@@ -6,9 +6,10 @@ use super::tokens::tokenize;
 use super::tree::Tree;
 use super::Mode;
 
-/// Each header of Mako with the names that it must have, separated by spaces.
+/// Each file of Mako with the names that it must have, separated by spaces.
 pub const NAMES: &[(&str, &str)] = &[
     ("src/mako/benchmarks/abstract_db.h", "get_index_by_table_id"),
+    ("src/mako/benchmarks/bench.cc", "shardClientAll"),
     (
         "src/mako/benchmarks/benchmark_config.h",
         "getConfig getIsMicro getNshards getNthreads getPaxosConfigFile getPaxosProcName \
@@ -27,6 +28,7 @@ pub const NAMES: &[(&str, &str)] = &[
         "ADVANCER_MARKER_NUM EXTRA_BITS_FOR_VALUE Encode NUM_TABLES_PER_SHARD Node \
          convertCluster getCurrentTimeMillis",
     ),
+    ("src/mako/lib/configuration.h", "shard warehouses"),
     ("src/mako/lib/shardClient.h", "ShardClient stopped transport"),
 ];
 

@@ -80,7 +80,7 @@ fn the_required_names_follow_the_headers() {
     for (index, &name) in words.iter().enumerate() {
         let is_of_mako = match words[..index] {
             [.., "mako" | "TThread" | "sync_logger", "::"] => true,
-            [.., "getInstance", "(", ")", "."] => true,
+            [.., "getInstance", "(", ")", "."] | [.., "getConfig", "(", ")", "->"] => true,
             [.., "settings", "."] => words[index + 1] == "(",
             _ => false,
         };

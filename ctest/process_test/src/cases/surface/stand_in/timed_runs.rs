@@ -18,7 +18,7 @@ cases! {
 const REPORTS: &str = "reports";
 const SECONDS: &str = "MAKO_DBTEST_SECONDS";
 
-/// Starts three replicas with data directories. The empty text selects the stand-in's own two seconds.
+/// Starts three replicas with data directories. The empty text selects the stand-in's own five seconds.
 fn start_shard(seconds: &str) -> Terminals {
     let mut shard = Terminals::create();
     shard.set("TIMED", 1);
@@ -53,20 +53,20 @@ fn a_timed_dbtest_ends_and_runs_again_on_a_stand_in() {
 
     // The Raft logs have a whole run, which must not end the next one.
     let restart = Instant::now();
-    shard.set(SECONDS, 4);
+    shard.set(SECONDS, 6);
     for i in ALL {
         start(&mut shard, i, WIDE);
     }
     shard.await_any(&ALL, EXECUTES);
     for i in [2, 1, 0] {
         shard.shut_down(i);
-        assert!(restart.elapsed() >= Duration::from_secs(4));
+        assert!(restart.elapsed() >= Duration::from_secs(6));
     }
     assert!(last_replay_count(&shard, 1) > counts[0] && last_replay_count(&shard, 2) > counts[1]);
 }
 
 fn a_timed_dbtest_ends_after_a_failover_on_a_stand_in() {
-    let mut shard = start_shard("12");
+    let mut shard = start_shard("20");
     shard.await_line(0, EXECUTES);
     shard.tool("status --wait 60");
     shard[0].kill();
@@ -82,7 +82,7 @@ fn a_timed_dbtest_ends_after_a_failover_on_a_stand_in() {
 fn a_timed_dbtest_ends_without_a_majority_on_a_stand_in() {
     // Only the leader has a report, which then counts transactions that nobody else has.
     for (survivor, status) in [(0, 1), (1, 0)] {
-        let mut shard = start_shard("5");
+        let mut shard = start_shard("12");
         shard.await_line(0, EXECUTES);
         shard.tool("status --wait 60");
         for i in ALL.into_iter().filter(|&i| i != survivor) {
@@ -118,7 +118,7 @@ fn a_timed_dbtest_leaves_shards_without_a_cluster_to_a_stand_in() {
         command.args(["2", "2"]).env(name, value);
         command
     };
-    let accepted = [(SECONDS, "7", "7 s"), ("STAND_IN_LOCAL_SHARDS", "1", "2 s")];
+    let accepted = [(SECONDS, "7", "7 s"), ("STAND_IN_LOCAL_SHARDS", "1", "5 s")];
     for (run, (name, value, time)) in (1..).zip(accepted) {
         let command = two_shards(&shard, name, value);
         shard[0].start(&command);
