@@ -129,10 +129,13 @@ impl Striping {
     }
 
     /// A compressed Raft log still has entries of short logs, and older ones. Those are worth the
-    /// CPU time only on a link that cannot keep up.
-    fn compresses(&self, stream: Stream, now: Time) -> bool {
-        let is_slow =
-            || self.is_limited() || self.connections.is_overloaded(self.round_trip.ms(), now);
+    /// CPU time only on a link that cannot keep up. `must_wait`: the frame exceeds the rate limit.
+    fn compresses(&self, stream: Stream, must_wait: bool, now: Time) -> bool {
+        let is_slow = || {
+            must_wait
+                || self.is_limited()
+                || self.connections.is_overloaded(self.round_trip.ms(), now)
+        };
         let workers = self.config.workers.as_ref().filter(|it| it.compresses());
         workers
             .is_some_and(|it| stream == Stream::Snapshot || !it.has_compressed_log() || is_slow())
@@ -173,7 +176,8 @@ impl Striping {
         if !self.sender.has_space(stream, frame.len) {
             return false;
         }
-        let compressor = compressor.filter(|_| self.compresses(stream, now));
+        let must_wait = frame.len > self.allowance(now);
+        let compressor = compressor.filter(|_| self.compresses(stream, must_wait, now));
         let jobs = compressor.map_or_else(Vec::new, |compressor| {
             let start = |part: &Part| match stream {
                 _ if part.bytes.len() < PART_BYTES_MIN => None,
@@ -229,8 +233,11 @@ impl Striping {
         let takes_any = has_given_up || !self.needs_connections();
         let (mut space, before) = (None, control.outbox.pushed_frames());
         for stream in Stream::ALL {
-            let small_bytes =
-                if self.compresses(stream, now) { PART_BYTES_MIN } else { SMALL_FRAME_BYTES };
+            let small_bytes = if self.compresses(stream, false, now) {
+                PART_BYTES_MIN
+            } else {
+                SMALL_FRAME_BYTES
+            };
             while self.allowance(now) > 0 {
                 let frame = self.sender.take_direct(stream, |frame| {
                     let mut space = || *space.get_or_insert_with(|| direct_space(control));
