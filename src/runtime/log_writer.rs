@@ -108,6 +108,11 @@ impl LogWriter {
         self.sync_times.read()
     }
 
+    /// The longest of the recent ones, in microseconds.
+    pub(super) fn recent_sync_us(&self) -> u64 {
+        self.pace.recent_us()
+    }
+
     /// What the log has taken since its last checkpoint.
     pub(super) fn log_bytes(&self) -> u64 {
         self.log_bytes.load(Ordering::Relaxed)

@@ -72,6 +72,7 @@ impl Disk {
         if persisted > self.reported {
             self.reported = persisted;
             replica.persisted(persisted);
+            replica.set_sync_us(self.writer.recent_sync_us());
         }
         replica.set_log_on_disk(self.writer.log_bytes());
         replica.set_free_disk_bytes(self.writer.room_left().bytes());

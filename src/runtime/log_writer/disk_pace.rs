@@ -31,6 +31,11 @@ impl DiskPace {
         self.recent_ns.store(faded.max(time.as_nanos() as u64), Ordering::Relaxed);
     }
 
+    /// The longest recent write, in microseconds.
+    pub(in crate::runtime) fn recent_us(&self) -> u64 {
+        self.recent_ns.load(Ordering::Relaxed) / 1_000
+    }
+
     /// The next write is likely to be quick.
     pub(in crate::runtime) fn is_quick(&self) -> bool {
         self.recent_ns.load(Ordering::Relaxed) < QUICK.as_nanos() as u64

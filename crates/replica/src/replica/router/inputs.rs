@@ -35,6 +35,11 @@ impl Replica {
         waits.then(|| self.clock.next_log_by().unwrap_or(Time(0)))
     }
 
+    /// Recent syncs of the Raft log took this long, so a commit index waits longer too.
+    pub fn set_sync_us(&mut self, sync_us: u64) {
+        self.clock.set_sync_us(sync_us);
+    }
+
     /// Call this every `tick_ms`, or as rarely as [`Replica::ticks_until_due`] allows. A late call
     /// counts as one tick.
     pub fn tick(&mut self, now: Time) {

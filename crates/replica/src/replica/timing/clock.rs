@@ -47,6 +47,10 @@ impl Clock {
         self.pace.took_logs();
     }
 
+    pub fn set_sync_us(&mut self, sync_us: u64) {
+        self.pace.set_sync_us(sync_us);
+    }
+
     /// If logs follow each other closely, the time by which the next one is expected.
     pub fn next_log_by(&self) -> Option<Time> {
         self.pace.next_log_by()

@@ -6,11 +6,16 @@
 
 use crate::ids::Time;
 
+/// Followers deliver the last log of a series this much later, at most, because of a slow disk.
+const DISK_US_MAX: u64 = 9_000;
+
 /// The times of the logs that this replica took.
 #[derive(Debug)]
 pub struct Pace {
     /// A commit index waits for the next log no longer than this after the last one; 0 for not at all.
     wait_us: u64,
+    /// What a slow disk adds to that.
+    disk_us: u64,
     turn: Time,
     last: Option<Time>,
     /// The last two turns that took logs were less than that apart.
@@ -20,7 +25,12 @@ pub struct Pace {
 impl Pace {
     /// No log came yet.
     pub fn new(wait_us: u64) -> Self {
-        Self { wait_us, turn: Time(0), last: None, is_close: false }
+        Self { wait_us, disk_us: 0, turn: Time(0), last: None, is_close: false }
+    }
+
+    /// A client that waits for each commit submits only about once in each sync.
+    pub fn set_sync_us(&mut self, sync_us: u64) {
+        self.disk_us = if self.wait_us > 0 { sync_us.saturating_mul(2).min(DISK_US_MAX) } else { 0 };
     }
 
     /// A turn begins at this time.
@@ -48,7 +58,7 @@ impl Pace {
     }
 
     fn plus_wait(&self, time: Time) -> Time {
-        Time(time.0.saturating_add(self.wait_us))
+        Time(time.0.saturating_add(self.wait_us + self.disk_us))
     }
 }
 
@@ -79,8 +89,22 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_disk_lengthens_the_wait_up_to_a_limit() {
+        for (sync_us, expected) in [(0, None), (2_000, Some(Time(8_000))), (60_000, Some(Time(13_000)))] {
+            let mut pace = Pace::new(1_000);
+            pace.set_sync_us(sync_us);
+            for at in [0, 3_000] {
+                pace.turn(Time(at));
+                pace.took_logs();
+            }
+            assert_eq!(pace.next_log_by(), expected);
+        }
+    }
+
+    #[test]
     fn with_a_wait_of_0_nothing_waits() {
         let mut pace = Pace::new(0);
+        pace.set_sync_us(5_000);
         for at in 0..3 {
             pace.turn(Time(at));
             pace.took_logs();
