@@ -346,7 +346,7 @@ impl Replica {
             Ok(()) if has_entries => self.note_uncommitted_term(from, term),
             Ok(()) => {}
         }
-        self.observe_role();
+        self.observe_new_role();
     }
 
     /// Notices a follower that has restarted without entries that it had acknowledged.
@@ -478,7 +478,7 @@ impl Replica {
     pub fn persisted(&mut self, write: u64) {
         self.with_node(|node| node.persisted(write));
         self.announce_identity();
-        self.observe_role();
+        self.observe_new_role();
     }
 
     /// The callbacks of `partition` have returned for all slots up to `slot`.

@@ -103,6 +103,15 @@ impl Replica {
         }
     }
 
+    /// The same after an input that has only reached raft-rs. Whether a leader that has kept its term
+    /// is impeded is costly to find out, and is checked before the gate is next updated.
+    pub(super) fn observe_new_role(&mut self) {
+        let term = self.node().filter(|node| node.is_leader()).map(Node::term);
+        if term.is_none() || term != self.leading.as_ref().map(Leading::term) {
+            self.observe_role();
+        }
+    }
+
     pub(super) fn report_absent_members(&mut self) {
         let view = shard_view!(self);
         let (Some(node), Some(leading)) = (self.phase.node(), &mut self.leading) else { return };
