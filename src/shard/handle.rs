@@ -172,7 +172,8 @@ impl Shard {
     /// Like [`Shard::submit`], but it never waits.
     ///
     /// # Errors
-    /// Also [`Error::QueueFull`] at once, if the queue is full or leadership is being transferred.
+    /// Also [`Error::QueueFull`] at once, if the queue is full or standing, or leadership is being
+    /// transferred.
     /// If the host has already executed the log, that refusal diverges its database like any other.
     pub fn try_submit(&self, partition: u32, log: &[u8]) -> Result<Pending<Applied>, Error> {
         self.receipt(partition, self.destination(partition)?.try_submit(log))

@@ -77,7 +77,7 @@ fn logs_that_are_not_applied_stay_within_the_queue_and_the_raft_log() {
         let (mut logs, most) = (0, (LIMIT + LIMIT / 2) / RECEIPT_BYTES - 1);
         wait_for("the limit for receipts", || {
             let is_committed =
-                shard.report().partitions.first().is_some_and(|it| it.queued_bytes == 0);
+                shard.report().partitions.first().is_some_and(|it| it.committed_slot == logs);
             let accepted = fill(&shard, before + 2 * LIMIT, || ());
             logs += accepted;
             is_committed && accepted == 0

@@ -1,9 +1,9 @@
-//! The admission window, and the notification of space in the queue.
+//! Bursts, standing queues, and the notification of space in the queue.
 
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use harness::shard::Layout;
 use harness::wait::wait_for;
@@ -29,27 +29,10 @@ fn first_member(layout: &Layout) -> Builder {
 }
 
 #[test]
-fn only_a_host_that_executes_after_the_commit_has_a_window_and_a_setting_turns_it_off() {
-    for (execution, setting, expected) in [
-        (Execution::AfterCommit, "1000", 128),
-        (Execution::AfterCommit, "0", 1_000),
-        (Execution::BeforeSubmitWithPause, "1000", 1_000),
-    ] {
-        let builder = first_member(&Layout::new()).set("apply_backlog_ms", setting);
-        let began = Instant::now();
-        let replica = Replica::start(&builder, execution);
-        let accepted = burst(&replica.shard);
-        // The window doubles each second.
-        let most = expected << (began.elapsed().as_millis() / 900).min(3);
-        assert!((expected..=most).contains(&accepted), "{execution:?}: {accepted}");
-    }
-}
-
-#[test]
-fn a_first_member_accepts_more_than_its_window_before_its_peers_start() {
-    let replica = Replica::start(&first_member(&Layout::new()), Execution::AfterCommit);
-    for _ in 0..200 {
-        replica.shard.submit(0, b"log").unwrap();
+fn a_first_member_accepts_a_burst_before_its_peers_start() {
+    for execution in [Execution::AfterCommit, Execution::BeforeSubmitWithPause] {
+        let replica = Replica::start(&first_member(&Layout::new()), execution);
+        assert_eq!(burst(&replica.shard), 1_000, "{execution:?}");
     }
 }
 
@@ -58,8 +41,8 @@ fn a_watch_ends_when_its_partition_has_space() {
     let layout = Layout::new();
     let builder = first_member(&layout).set("queue_bytes", "64KiB");
     let a = Replica::start(&builder, Execution::AfterCommit);
-    assert!(burst(&a.shard) < 128, "unlike the window, the queue does not widen");
-    let watch = a.shard.watch_queue(0, 3);
+    a.shard.try_submit(0, &[0; 40_000]).unwrap();
+    let watch = a.shard.watch_queue(0, 40_000);
     assert!(is_pending(&watch) && !is_pending(&a.shard.watch_queue(1, 3)));
     assert!(matches!(a.shard.watch_queue(2, 3).wait(), Err(Error::Invalid(_))));
     let [b, c] = ["b", "c"].map(|it| Replica::start(&layout.in_memory(it), Execution::AfterCommit));
@@ -108,8 +91,8 @@ impl Host for Slow {
 }
 
 #[test]
-fn a_callback_submits_beyond_the_window() {
-    let builder = Layout::new().alone().set("drain_ms", "0");
+fn a_callback_submits_beyond_the_queue() {
+    let builder = Layout::new().alone().set("drain_ms", "0").set("queue_bytes", "64KiB");
     let Running { shard, host } = Running::new(&builder, Slow::default());
     let shard = Arc::new(shard);
     host.shard.set(Arc::downgrade(&shard)).unwrap();
@@ -117,7 +100,23 @@ fn a_callback_submits_beyond_the_window() {
 }
 
 #[test]
-fn no_form_of_submission_misses_a_wake_up_at_a_narrow_window() {
+fn a_standing_queue_refuses_logs_until_a_watch_ends_and_loses_none() {
+    let builder = Layout::new().alone().set("apply_backlog_ms", "20");
+    let Running { shard, host } = Running::new(&builder, Slow::default());
+    let mut accepted = 0;
+    // Each wait allows one log to be applied, so the queue stands long before it is full.
+    while (0..5).all(|_| shard.try_submit(0, b"log").inspect(|_| accepted += 1).is_ok()) {
+        let slot = host.slot.load(SeqCst).min(accepted - 1);
+        wait_for("the next log", || host.slot.load(SeqCst) > slot);
+        assert!(accepted < 50_000);
+    }
+    assert_eq!(shard.watch_queue(0, 3).wait_timeout(SOON), Ok(()));
+    let last = shard.submit(0, b"last").unwrap().wait_timeout(SOON);
+    assert_eq!(last.map(|it| it.slot), Ok(accepted + 1));
+}
+
+#[test]
+fn no_form_of_submission_misses_a_wake_up_at_a_standing_queue() {
     let builder = Layout::new().alone().set("apply_backlog_ms", "2");
     let Running { shard, host } = Running::new(&builder, Slow::default());
     let submit = |form| match form {
@@ -131,8 +130,13 @@ fn no_form_of_submission_misses_a_wake_up_at_a_narrow_window() {
         },
     };
     std::thread::scope(|scope| {
+        // The first bursts make the queue stand, and the second ones meet its limit.
         for form in [0, 0, 1, 1, 2, 2] {
-            scope.spawn(move || (0..80).for_each(|_| drop(submit(form).unwrap())));
+            scope.spawn(move || {
+                let receipts: Vec<_> = (0..40).map(|_| submit(form).unwrap()).collect();
+                receipts[20].wait_timeout(SOON).unwrap();
+                (0..40).for_each(|_| drop(submit(form).unwrap()));
+            });
         }
     });
     wait_for("all logs", || host.slot.load(SeqCst) == 480);

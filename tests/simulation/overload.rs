@@ -24,10 +24,10 @@ fn backlog_ms(world: &World, machine: MachineId) -> u64 {
     process(world, machine).applier.queued_logs(0) * LOG_US / 1_000
 }
 
-fn accepted_in(world: &mut World, ms: u64) -> u64 {
-    let before = process(world, 0).account().totals.accepted;
+fn committed_in(world: &mut World, ms: u64) -> u64 {
+    let before = process(world, 0).account().totals.own;
     world.run_ms(ms).unwrap();
-    process(world, 0).account().totals.accepted - before
+    process(world, 0).account().totals.own - before
 }
 
 #[track_caller]
@@ -43,7 +43,7 @@ fn a_burst_on_a_cold_shard_does_not_delay_a_failover() -> Checked {
     for round_trip_ms in [1, 50] {
         let mut world = serving(plan(LOG_US, round_trip_ms))?;
         world.run_ms(2_000)?;
-        let logs = accepted_in(&mut world, 3_000);
+        let logs = committed_in(&mut world, 3_000);
         assert!((520..700).contains(&logs), "{logs}");
         for machine in 0..3 {
             assert_eq!(status(&world, machine).backlog_cause, Some(WaitsFor::Callbacks));
@@ -69,7 +69,7 @@ fn cheap_logs_that_turn_slow_narrow_the_window_until_they_are_cheap_again() -> C
     assert!((500..1_300).contains(&backlog_ms(&world, 0)), "{}", backlog_ms(&world, 0));
     world.cx.plan.log_us = 0;
     world.run_ms(1_000)?;
-    assert!(accepted_in(&mut world, 1_000) > 1_500);
+    assert!(committed_in(&mut world, 1_000) > 1_500);
     assert_eq!(status(&world, 0).backlog_cause, None);
     Ok(())
 }
@@ -78,11 +78,11 @@ fn cheap_logs_that_turn_slow_narrow_the_window_until_they_are_cheap_again() -> C
 fn the_quickest_follower_sets_the_pace() -> Checked {
     let mut world = serving(plan(0, 1))?;
     world.machines[2].defects.log_us = Some(LOG_US);
-    assert!(accepted_in(&mut world, 2_000) > 3_000);
+    assert!(committed_in(&mut world, 2_000) > 3_000);
     world.machines[1].defects.log_us = Some(LOG_US);
     world.run_ms(6_000)?;
     assert!(backlog_ms(&world, 1) < 1_300, "{}", backlog_ms(&world, 1));
-    assert!(accepted_in(&mut world, 2_000) > 340);
+    assert!(committed_in(&mut world, 2_000) > 340);
     assert_eq!(status(&world, 0).backlog_cause, Some(WaitsFor::SlowMember));
     assert_prompt_failover(&mut world);
     Ok(())
@@ -96,7 +96,7 @@ fn a_busy_target_that_has_just_caught_up_keeps_the_leadership() -> Checked {
     plan.timing.election_ms = 2_000;
     let busy_us = 700_000 * plan.partitions as u64;
     let mut world = serving(plan)?;
-    let log_us = busy_us / accepted_in(&mut world, 1_000);
+    let log_us = busy_us / committed_in(&mut world, 1_000);
     world.machines[1].defects.log_us = Some(10 * log_us);
     world.run_ms(3_000)?;
     world.machines[1].defects.log_us = Some(log_us);
@@ -114,5 +114,29 @@ fn a_long_link_does_not_throttle_a_cheap_host() -> Checked {
         world.run_ms(1)?;
         assert!(!process(&world, 0).intakes.would_block(0));
     }
+    Ok(())
+}
+
+#[test]
+fn a_transfer_commits_the_logs_that_were_waiting_to_be_proposed() -> Checked {
+    let mut world = serving(plan(LOG_US, 1))?;
+    world.run_ms(500)?;
+    world.cx.has_load = false;
+    assert!(process(&world, 0).account().undecided() > 300);
+    assert!(prefer(&mut world, 0, Some(1)));
+    step_until(&mut world, 30_000, |it| status(it, 1).is_announced);
+    let totals = &process(&world, 0).account().totals;
+    assert_eq!((totals.own, totals.lost), (totals.accepted, 0));
+    Ok(())
+}
+
+#[test]
+fn a_shutdown_commits_the_logs_that_were_waiting_to_be_proposed() -> Checked {
+    let mut world = serving(plan(LOG_US, 50))?;
+    world.run_ms(500)?;
+    assert!(process(&world, 0).account().undecided() > 300);
+    world.with(0, |threads, _| threads.shut_down());
+    step_until(&mut world, 500, |it| process(it, 0).account().undecided() == 0);
+    assert_eq!(process(&world, 0).account().totals.lost, 0);
     Ok(())
 }

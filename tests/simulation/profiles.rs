@@ -90,10 +90,10 @@ fn a_calm_shard_loses_nothing() {
 }
 
 #[test]
-fn an_overload_fills_the_window() {
+fn an_overload_causes_a_standing_queue() {
     let request = |seed| Request::new(seed, Profile::Snapshots).tuned("overload", "small-log");
     let mut outcomes = (0..20).map(|seed| passed(run(request(seed), Detail::Nothing)));
-    assert!(outcomes.any(|it| it.coverage.of(Count::FullWindow) > 0));
+    assert!(outcomes.any(|it| it.coverage.of(Count::StandingQueue) > 0));
 }
 
 #[test]

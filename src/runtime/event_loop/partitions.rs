@@ -19,15 +19,16 @@ struct Entry {
     persisted: Slot,
     /// Set by a load, because the replica forgets the slots of files that it has rejected.
     repeats_persisted: bool,
-    /// The last one that the intake was given.
-    allowance: Allowance,
     /// The items of this turn.
     staged: Vec<WorkItem>,
+    is_busy: bool,
 }
 
 pub struct Partitions {
     /// In ascending order.
     entries: Vec<Entry>,
+    /// The positions of those whose apply worker has items, so that the others cost a turn nothing.
+    busy: Vec<usize>,
     chain: Arc<WakeChain>,
     to_wake: Vec<Arc<Partition>>,
     cores: NonZeroUsize,
@@ -42,11 +43,12 @@ impl Partitions {
             delivered: Slot(0),
             persisted: Slot(0),
             repeats_persisted: false,
-            allowance: Allowance::default(),
             staged: Vec::new(),
+            is_busy: false,
         };
         Self {
             entries: partitions.into_iter().map(entry).collect(),
+            busy: Vec::new(),
             chain,
             to_wake: Vec::new(),
             cores: descriptors::cores(),
@@ -66,9 +68,9 @@ impl Partitions {
         &self.entries[index].partition
     }
 
-    fn entry(&mut self, id: PartitionId) -> &mut Entry {
+    fn position(&self, id: PartitionId) -> usize {
         let index = self.entries.binary_search_by_key(&id, |entry| entry.partition.id());
-        &mut self.entries[index.unwrap_or_else(|_| panic!("an output for unknown partition {id}"))]
+        index.unwrap_or_else(|_| panic!("an output for unknown partition {id}"))
     }
 
     pub fn set_gate(&self, gate: Gate) {
@@ -77,13 +79,8 @@ impl Partitions {
         }
     }
 
-    pub fn set_allowances(&mut self, replica: &Replica) {
-        for Entry { partition, allowance, .. } in &mut self.entries {
-            let Some(latest) = replica.allowance(partition.id()) else { return };
-            if std::mem::replace(allowance, latest) != latest {
-                partition.intake().set_allowance(latest);
-            }
-        }
+    pub fn set_allowance(&self, partition: PartitionId, allowance: Allowance) {
+        self.at(self.position(partition)).intake().set_allowance(allowance);
     }
 
     pub fn set_level(&self, level: Level) {
@@ -100,17 +97,23 @@ impl Partitions {
         self.iter().any(|it| it.intake().can_take() && replica.wants(it.id()))
     }
 
-    pub fn release(&mut self, partition: PartitionId, bytes: usize) {
-        self.entry(partition).partition.intake().release(bytes);
+    pub fn release(&self, partition: PartitionId, bytes: usize) {
+        self.at(self.position(partition)).intake().release(bytes);
     }
 
     pub fn stage(&mut self, item: WorkItem) {
-        self.entry(item.partition()).staged.push(item);
+        let position = self.position(item.partition());
+        let entry = &mut self.entries[position];
+        entry.staged.push(item);
+        if !std::mem::replace(&mut entry.is_busy, true) {
+            self.busy.push(position);
+        }
     }
 
     /// Passes the staged items to the apply workers.
     pub fn deliver(&mut self) {
-        for Entry { partition, staged, .. } in &mut self.entries {
+        for &position in &self.busy {
+            let Entry { partition, staged, .. } = &mut self.entries[position];
             if !staged.is_empty() && partition.apply_queue().push(staged) {
                 self.to_wake.push(partition.clone());
             }
@@ -142,17 +145,22 @@ impl Partitions {
     }
 
     pub fn has_progress(&self) -> bool {
-        self.entries.iter().any(|entry| entry.partition.delivered() > entry.delivered)
+        let mut busy = self.busy.iter().map(|&position| &self.entries[position]);
+        busy.any(|entry| entry.partition.delivered() > entry.delivered)
     }
 
     pub fn report_progress(&mut self, replica: &mut Replica) {
-        for Entry { partition, delivered, .. } in &mut self.entries {
+        self.busy.retain(|&position| {
+            let Entry { partition, delivered, staged, is_busy, .. } = &mut self.entries[position];
+            // The slot is final if the worker was idle before it is read.
+            *is_busy = !staged.is_empty() || !partition.apply_queue().is_idle();
             let now = partition.delivered();
             if now > *delivered {
                 *delivered = now;
                 replica.delivered(partition.id(), now);
             }
-        }
+            *is_busy
+        });
     }
 
     /// Tells the replica how far the host's own files reach. Returns whether that has changed.

@@ -227,7 +227,6 @@ impl Ports for GroupPorts<'_> {
     }
 
     fn publish(&mut self, replica: &Replica, outputs: &mut Outputs) {
-        self.group.partitions.set_allowances(replica);
         self.group.state.set_watermark(replica.acknowledged());
         if self.group.is_only_group {
             self.group.state.set_replay_floor(replica.replay_floor());
@@ -271,6 +270,9 @@ impl Ports for GroupPorts<'_> {
                 }
             }
             Event::Released { partition, bytes } => group.partitions.release(partition, bytes),
+            Event::Allowance(partition, allowance) => {
+                group.partitions.set_allowance(partition, allowance);
+            }
             Event::Joined { lineage, member } => {
                 log::info!("{prefix}joined lineage {lineage:016x} as {member}");
             }

@@ -103,11 +103,6 @@ impl Watch {
         let stands_at = (waiting > 0).then(|| port.committed().0);
         let submitters = stand(&mut self.submitters, index).look(stands_at, now, SUBMITTER_PATIENCE_MS);
         lines.extend(submitters.map(|news| match news {
-            News::LastsMs(ms) if port.intake().is_window_full() => warning(format!(
-                "partition {partition}: {waiting} submitter(s) wait, and nothing has been committed for {} s: earlier logs \
-                 must be applied first (raft.apply_backlog_ms); this replica waits for {waits_for}",
-                ms / 1_000
-            )),
             News::LastsMs(ms) => warning(format!(
                 "partition {partition}: {waiting} submitter(s) wait, and nothing has been committed for {} s: {queued} of \
                  {bound} bytes (raft.queue_bytes) are outstanding; this replica waits for {waits_for}",

@@ -26,8 +26,8 @@ pub trait RuntimeHost: Send + Sync {
         false
     }
 
-    /// If a refusal does this host no harm, so that admission may follow the cost of its logs: the
-    /// bytes that it keeps for each until that is applied. The answer never changes.
+    /// If this host executes after the commit, so that its logs may wait to be proposed: the bytes
+    /// that it keeps for each until that is applied. The answer never changes.
     fn back_pressure(&self) -> Option<usize> {
         None
     }

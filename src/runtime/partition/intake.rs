@@ -391,31 +391,31 @@ impl Intake {
 
     /// Whether the allowance covers another log after those that are `ahead` of it.
     fn is_allowed(&self, queue: &Queue, ahead: Amount) -> bool {
-        queue.allowance.admits(queue.accepted.plus(ahead), || self.ledger.settled())
+        queue.allowance.admits(queue.accepted.plus(ahead))
     }
 
-    fn used_bytes(&self, queue: &Queue) -> usize {
-        self.queued_bytes.load(Ordering::SeqCst) + queue.allowance.excess_bytes
+    fn used_bytes(&self) -> usize {
+        self.queued_bytes.load(Ordering::SeqCst)
     }
 
     /// For a log with no waiter ahead of it. One that exceeds the whole limit enters an empty queue.
-    fn may_enter(&self, queue: &Queue, cost: usize, is_overtaken: bool) -> bool {
-        let used = self.used_bytes(queue);
+    fn may_enter(&self, queue: &Queue, cost: usize, is_exempt: bool) -> bool {
+        let used = self.used_bytes();
         let fits = used == 0 || used + cost <= self.capacity();
-        let is_allowed = is_overtaken || self.is_allowed(queue, Amount::default());
+        let is_allowed = is_exempt || self.is_allowed(queue, Amount::default());
         (cost == 0 || fits && is_allowed) && queue.gate != Some(Gate::Hold)
     }
 
     /// A new log may overtake the waiters if it leaves space for the first of them, so long logs do
     /// not starve. Strict order would cost a wake-up for every log at a full queue.
     ///
-    /// The window may hold only one log, and the first waiter may be a task that is not polled. That
-    /// waiter therefore reserves none of the window, and is exempted from it here instead.
+    /// The allowance may cover only one log, and the first waiter may be a task that is not polled.
+    /// That waiter therefore reserves none of it, and is exempted from it here instead.
     fn may_pass(&self, queue: &Queue, cost: usize) -> bool {
         let Some(first) = queue.waiters.first().filter(|first| cost > 0 && first.cost > 0) else {
             return self.may_enter(queue, cost, false);
         };
-        let may_pass = self.used_bytes(queue) + first.cost + cost <= self.capacity()
+        let may_pass = self.used_bytes() + first.cost + cost <= self.capacity()
             && self.may_enter(queue, cost, false);
         first.is_overtaken.fetch_or(may_pass, Ordering::Relaxed);
         may_pass
@@ -462,7 +462,11 @@ impl Intake {
             }
             let now = Instant::now();
             if now >= waiter.deadline {
-                break Err(self.queue_full(self.limits.submit_wait).into());
+                // The allowance only slows a submitter that waits.
+                break match self.may_enter(&queue, cost, true) {
+                    true => Ok(()),
+                    false => Err(self.queue_full(self.limits.submit_wait).into()),
+                };
             }
             if now >= end {
                 break Err(NotAdmitted::NotYet);
@@ -521,12 +525,10 @@ impl Intake {
         let Some(first) = self.next_to_wake(&queue).cloned() else { return };
         // A task may not be polled for a long time, so the waiters that fit beside it go too.
         let others = if first.is_task() { count - 1 } else { 0 };
-        let space = self.capacity().saturating_sub(self.used_bytes(&queue));
-        // With no log outstanding, no later wake-up would reach those beyond the window.
-        let is_idle = queue.accepted.logs <= queue.allowance.settled;
+        let space = self.capacity().saturating_sub(self.used_bytes());
         let mut ahead = Amount::default();
         let allowed = queue.waiters.fitting(space).take_while(|waiter| {
-            let is_allowed = is_idle || self.is_allowed(&queue, ahead);
+            let is_allowed = self.is_allowed(&queue, ahead);
             ahead = ahead.plus(self.amount(waiter.cost));
             is_allowed
         });
@@ -557,7 +559,7 @@ impl Intake {
 
 /// The event loop's side.
 impl Intake {
-    /// Logs of this size have been committed or lost.
+    /// These bytes no longer count, usually because their logs are committed or lost.
     pub fn release(&self, bytes: usize) {
         let before = self.queued_bytes.fetch_sub(bytes, Ordering::SeqCst);
         debug_assert!(
@@ -580,10 +582,14 @@ impl Intake {
     }
 
     /// Called after each turn. On a submitter's thread, a watcher could need a lock that it holds.
+    #[inline]
     pub fn notify_watchers(&self) {
-        if !self.is_watched.load(Ordering::SeqCst) {
-            return;
+        if self.is_watched.load(Ordering::SeqCst) {
+            self.notify_ready_watchers();
         }
+    }
+
+    fn notify_ready_watchers(&self) {
         let mut queue = locked(&self.queue);
         let mut watchers = std::mem::take(&mut queue.watchers);
         let ready = watchers.take(|length| !self.would_wait(&queue, length));
@@ -677,14 +683,9 @@ impl Intake {
         self.notify_watchers();
     }
 
-    pub fn is_window_full(&self) -> bool {
-        !self.is_allowed(&locked(&self.queue), Amount::default())
-    }
-
     /// The number of waiting submitters, the queued bytes, and their limit.
     pub fn waiting(&self) -> (usize, usize, usize) {
-        let used = self.used_bytes(&locked(&self.queue));
-        (self.waiting.load(Ordering::Relaxed), used, self.capacity())
+        (self.waiting.load(Ordering::Relaxed), self.used_bytes(), self.capacity())
     }
 }
 

@@ -33,7 +33,7 @@ table! {
         EarlyPromise "promises before a start callback",
         Note "logs without a timestamp",
         Refusal "refusals",
-        FullWindow "full admission windows",
+        StandingQueue "standing queues",
         RefusalInLateStop "refusals in a late stop callback",
         Spilled "turns with spilled held logs",
         HeldFull "turns with full held logs",

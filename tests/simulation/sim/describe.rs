@@ -130,6 +130,9 @@ fn line(event: &Event) -> String {
         Event::Released { partition, bytes } => {
             format!("releases {bytes} bytes of partition {partition}")
         }
+        Event::Allowance(partition, allowance) => {
+            format!("limits partition {partition} to {} logs", allowance.limit.logs)
+        }
         Event::Joined { lineage, member } => format!("is {member} of lineage {lineage:016x}"),
         Event::Notice(Severity::Info, text) => format!("says: {text}"),
         Event::Notice(Severity::Warning, text) => format!("warns: {text}"),

@@ -20,6 +20,7 @@
 
 mod body;
 pub mod codec;
+mod split;
 
 use bytes::{BufMut, Bytes, BytesMut};
 

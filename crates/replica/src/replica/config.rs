@@ -234,7 +234,7 @@ pub struct Timing {
     pub pause_timeout_ms: u64,
     /// The time between two checks of the followers' databases, or 0 for none.
     pub check_interval_ms: u64,
-    /// With back-pressure, a leader accepts as many logs as can be applied in this time. 0: no such limit.
+    /// With back-pressure, a leader proposes as many logs as can be applied in this time. 0: no such limit.
     pub apply_backlog_ms: u64,
 }
 

@@ -48,8 +48,7 @@ pub trait Ports {
     fn send(&mut self, replica: &mut Replica, messages: &mut Vec<(ProcessId, PeerMessage)>);
     /// Keeps the item for its apply worker, which gets it after the events of this turn.
     fn stage(&mut self, item: WorkItem);
-    /// Publishes the allowances, the watermark and the replay floor, and takes the report for the
-    /// other shards.
+    /// Publishes the watermark and the replay floor, and takes the report for the other shards.
     fn publish(&mut self, replica: &Replica, outputs: &mut Outputs);
     /// Acts on any event except [`Event::Direct`], which it may only observe.
     fn handle(&mut self, replica: &mut Replica, event: Event);

@@ -16,7 +16,7 @@
 //! | `host/` | When the host starts, pauses and stops, the state of its database, and why a replica should not lead |
 //! | `cluster/` | The epochs of a cluster of shards, and where its leaders gather |
 //! | `logs/` | The outbox, delivery, slots, held logs, the backlog and retention |
-//! | `pressure/` | How many logs a leader accepts, by how quickly they are applied |
+//! | `pressure/` | How quickly a leader proposes logs, by how quickly they are applied |
 //! | `election/` | When a member campaigns |
 //! | `leader/` | The leader's role, and what it knows about its followers |
 //! | `transfer/` | Leadership transfer and the preferred leader |

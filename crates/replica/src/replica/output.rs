@@ -252,13 +252,15 @@ pub enum Event {
         /// this process leads, or nobody known.
         leader: Option<ProcessId>,
     },
-    /// Bytes of this run's logs left the queue bound: committed or lost.
+    /// Bytes of this run's logs left the queue bound: committed, lost, or counted as part of the Raft log.
     Released {
         /// From this partition's bound.
         partition: PartitionId,
         /// As [`super::payload::Chunk::queued_bytes`] counted them.
         bytes: usize,
     },
+    /// Pass this to the intake of the partition.
+    Allowance(PartitionId, super::Allowance),
     /// This process became a member.
     Joined {
         /// Of this lineage

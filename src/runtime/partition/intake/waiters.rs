@@ -15,7 +15,7 @@ pub struct Waiter {
     pub cost: usize,
     /// How often the gate had closed when its submission began.
     pub closings: u64,
-    /// Another log may have taken its place in the window, which therefore no longer applies to it.
+    /// Another log may have taken its part of the allowance, which therefore no longer applies to it.
     /// Used under the queue's lock.
     pub is_overtaken: AtomicBool,
     thread: Condvar,

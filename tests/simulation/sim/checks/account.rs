@@ -73,8 +73,9 @@ impl Account {
         self.totals.accepted - self.totals.own - self.totals.lost
     }
 
-    pub fn undecided_in(&self, partition: usize) -> u64 {
-        self.partitions[partition].undecided.len() as u64
+    /// How long the oldest undecided log has waited.
+    pub fn longest_wait_us(&self, partition: usize, now_us: u64) -> u64 {
+        self.partitions[partition].undecided.front().map_or(0, |&(_, at_us)| now_us - at_us)
     }
 
     pub fn is_empty(&self) -> bool {

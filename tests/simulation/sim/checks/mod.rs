@@ -6,7 +6,7 @@
 //! - `databases.rs`, `completeness.rs`, `durability.rs`, `snapshots.rs`, `excuses.rs`: where the data is
 //! - `bank.rs`, `audit.rs`, `floor.rs`, `formats.rs`, `transfers.rs`: the host with a watermark
 //! - `promise.rs`, `core.rs`, `loss.rs`: exit status 0, a working core, and lost data
-//! - `backlog.rs`: how much a leader accepts during an overload
+//! - `backlog.rs`: how much a leader commits and accepts during an overload
 //! - `recovery/`: the end of every run
 //! - `tolerance.rs`: what may be lost without breaking a promise
 //! - `exemptions.rs`, `settling.rs`: what a run has not checked, and how long it has waited
@@ -89,6 +89,7 @@ pub struct Seen {
     pub last_transfer: Option<(u64, u64)>,
     pub seal: Option<Seal>,
     pub reads: reads::Reads,
+    pub backlogs: backlog::Backlogs,
 
     pub found_snapshot_ahead: bool,
     pub has_skipped_replay: bool,

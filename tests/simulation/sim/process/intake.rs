@@ -90,14 +90,17 @@ impl Intakes {
     }
 
     pub fn would_block(&self, partition: usize) -> bool {
-        let excess_bytes = self.queues[partition].allowance.excess_bytes;
-        let is_full = self.account.queued_bytes(partition) + excess_bytes >= self.queue_bytes;
+        let is_full = self.account.queued_bytes(partition) >= self.queue_bytes;
         !self.is_closed() && (self.gate == Gate::Hold || is_full || !self.is_allowed(partition))
     }
 
-    pub fn is_allowed(&self, partition: usize) -> bool {
+    pub fn is_limited(&self, partition: usize) -> bool {
+        self.queues[partition].allowance != Allowance::default()
+    }
+
+    fn is_allowed(&self, partition: usize) -> bool {
         let Queue { accepted, allowance, .. } = self.queues[partition];
-        allowance.admits(accepted, || 0)
+        allowance.admits(accepted)
     }
 
     /// The next log is refused whatever the gate says, as one that is too long would be.
@@ -225,10 +228,8 @@ impl Intakes {
         self.gate = gate;
     }
 
-    pub fn set_allowances(&mut self, replica: &Replica) {
-        for (partition, queue) in self.queues.iter_mut().enumerate() {
-            queue.allowance = replica.allowance(partition_id(partition)).unwrap_or_default();
-        }
+    pub fn set_allowance(&mut self, partition: usize, allowance: Allowance) {
+        self.queues[partition].allowance = allowance;
     }
 
     pub fn set_level(&mut self, level: Level) {

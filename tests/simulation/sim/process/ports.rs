@@ -132,7 +132,6 @@ impl Ports for SimulatedPorts<'_> {
     }
 
     fn publish(&mut self, replica: &Replica, outputs: &mut Outputs) {
-        self.threads.intakes.set_allowances(replica);
         if let Some(bank) = self.threads.host.bank_mut() {
             bank.teller.hear_clock(replica.cluster_clock());
         }

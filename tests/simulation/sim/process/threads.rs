@@ -190,6 +190,9 @@ impl Threads {
         self.host.observe(&event, cx)?;
         match event {
             Event::Gate(gate) => self.intakes.set_gate(gate),
+            Event::Allowance(partition, allowance) => {
+                self.intakes.set_allowance(position(partition), allowance);
+            }
             Event::Released { partition, bytes } => {
                 return self.intakes.account.released(position(partition), bytes);
             }

@@ -154,7 +154,8 @@ fn turn(world: &mut World, id: LifeId, request: Option<impl FnOnce(&mut Replica)
 }
 
 fn act(world: &mut World, id: LifeId, out: &mut Outputs) -> Checked {
-    let is_eventful = out.events.iter().any(|it| !matches!(it, Event::Released { .. }));
+    let is_eventful =
+        out.events.iter().any(|it| !matches!(it, Event::Released { .. } | Event::Allowance(..)));
     let is_observed = world.lives[id].refresh_status(is_eventful, world.cx.schedule.now);
     outputs::look_ahead(world, id, out);
     world.enter(id);

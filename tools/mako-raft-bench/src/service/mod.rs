@@ -64,12 +64,12 @@ fn small_logs(options: &ServiceOptions) -> Result<(), String> {
     let (mut rates, mut ratios) = (Vec::new(), Vec::new());
     for run in 1..=options.runs {
         let (with, without) = (measure("1000")?, measure("0")?);
-        say!("small-logs, run {run}: {with:.0} logs/s; {without:.0} without the window");
+        say!("small-logs, run {run}: {with:.0} logs/s; {without:.0} without pacing");
         rates.push(with);
         ratios.push(100.0 * with / without);
     }
     let (rate, percent) = (median(rates), median(ratios));
-    say!("small-logs: median {rate:.0} logs/s, {percent:.0} % of the rate without the window");
+    say!("small-logs: median {rate:.0} logs/s, {percent:.0} % of the rate without pacing");
     Ok(())
 }
 

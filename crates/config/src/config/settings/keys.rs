@@ -140,7 +140,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "apply_backlog_ms",
         default: "1000",
-        about: "How much work a leader [accepts](shard-api.md#back-pressure) from a `Shard` host that executes \
+        about: "How much work a leader [proposes](shard-api.md#back-pressure) for a `Shard` host that executes \
                 after the commit, as the time needed to apply it. 0 turns this limit off.",
         kind: Kind::Time { min: 0, max: HOUR_MS, field: |settings| &mut settings.apply_backlog_ms },
     },

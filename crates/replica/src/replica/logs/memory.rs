@@ -24,6 +24,11 @@ impl Usage {
         Self { log: self.log + bytes, ..self }
     }
 
+    /// With further bytes that are not part of the log.
+    pub fn beside(self, bytes: usize) -> Self {
+        Self { workers: self.workers + bytes, ..self }
+    }
+
     /// With the most that the workers may hold.
     pub fn during_replay(self) -> Self {
         Self::new(self.limit, self.log, usize::MAX)

@@ -5,11 +5,12 @@
 //! exception is a long log of which only some fragments were proposed when the term changed: nobody
 //! can complete it any more (`streams.rs` discards it), so it is proposed anew from its first fragment.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::ids::{LogIndex, PartitionId, Term};
 
 use crate::replica::payload::{Chunk, ChunkPart};
+use crate::replica::pressure::Quota;
 
 /// How something accepted ended, in order per partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,13 +42,13 @@ struct Queue {
     /// Fragments of one log proposed in `begun_in`, its last one still queued.
     begun: Vec<Chunk>,
     begun_in: Term,
-    is_throttled: bool,
+    quota: Quota,
 }
 
 impl Queue {
-    /// A throttled partition only completes its open log.
+    /// A partition without a quota only completes its open log.
     fn is_ready(&self) -> bool {
-        self.chunks.front().is_some_and(|chunk| !self.is_throttled || matches!(chunk.part, ChunkPart::Fragment { first: false, .. }))
+        self.chunks.front().is_some_and(|chunk| !self.quota.is_used_up() || matches!(chunk.part, ChunkPart::Fragment { first: false, .. }))
     }
 }
 
@@ -77,6 +78,8 @@ enum InFlight {
 #[derive(Debug)]
 pub struct Outbox {
     queues: BTreeMap<PartitionId, Queue>,
+    /// Includes every partition with a chunk or an open log, so that the others cost a turn nothing.
+    active: BTreeSet<PartitionId>,
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     queued_logs: u64,
@@ -97,6 +100,7 @@ impl Outbox {
     pub fn new(partitions: &[PartitionId]) -> Self {
         Self {
             queues: partitions.iter().map(|&p| (p, Queue::default())).collect(),
+            active: BTreeSet::new(),
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             queued_logs: 0,
@@ -133,7 +137,24 @@ impl Outbox {
         let queue = self.queues.get_mut(&chunk.partition).expect("a partition of this group");
         queue.bytes += chunk.bytes.len();
         self.queued_logs += u64::from(chunk.logs);
+        self.active.insert(chunk.partition);
         queue.chunks.push_back(chunk);
+    }
+
+    fn active_queues(&self) -> impl Iterator<Item = &Queue> {
+        self.active.iter().map(|partition| &self.queues[partition])
+    }
+
+    /// Sets how much of `partition` may be proposed from now on.
+    pub fn set_quota(&mut self, partition: PartitionId, quota: Quota) {
+        if let Some(queue) = self.queues.get_mut(&partition) {
+            queue.quota = quota;
+        }
+    }
+
+    /// A chunk of `partition` waits for a new quota.
+    pub fn awaits_quota(&self, partition: PartitionId) -> bool {
+        self.queues.get(&partition).is_some_and(|queue| !queue.chunks.is_empty() && !queue.is_ready())
     }
 
     /// Bytes queued for `partition`.
@@ -177,29 +198,30 @@ impl Outbox {
 
     /// Nothing waits to be proposed.
     pub fn is_queue_empty(&self) -> bool {
-        self.queues.values().all(|q| q.chunks.is_empty())
+        self.active.is_empty() || self.active_queues().all(|q| q.chunks.is_empty())
     }
 
     /// Something other than a promise waits to be proposed.
     pub fn has_queued_logs(&self) -> bool {
-        self.queues.values().flat_map(|q| &q.chunks).any(|chunk| !chunk.is_promise())
+        self.active_queues().flat_map(|q| &q.chunks).any(|chunk| !chunk.is_promise())
     }
 
     /// Something waits to be proposed, and is not throttled.
     pub fn has_proposals(&self) -> bool {
-        self.queues.values().any(Queue::is_ready)
+        !self.active.is_empty() && self.active_queues().any(Queue::is_ready)
     }
 
-    /// Sets the partitions from which no further log is taken.
+    /// Sets from which of the partitions with queued chunks no further log is taken.
     pub fn throttle(&mut self, is_throttled: impl Fn(PartitionId) -> bool) {
-        for (&partition, queue) in &mut self.queues {
-            queue.is_throttled = is_throttled(partition);
+        for &partition in &self.active {
+            let queue = self.queues.get_mut(&partition).expect("a partition of this group");
+            queue.quota = if is_throttled(partition) { Quota::NONE } else { Quota::default() };
         }
     }
 
     /// Something other than a no-op waits to be proposed.
     pub fn has_queued_transactions(&self) -> bool {
-        self.queues.values().flat_map(|q| &q.chunks).any(|chunk| !chunk.has_only_no_ops())
+        self.active_queues().flat_map(|q| &q.chunks).any(|chunk| !chunk.has_only_no_ops())
     }
 
     /// Nothing proposed waits for its decision.
@@ -211,27 +233,25 @@ impl Outbox {
     /// an open log has to be closed first.
     pub fn take(&mut self, term: Term, bytes: usize) -> Vec<Chunk> {
         self.restart_broken_logs(term);
-        self.is_closing_logs = self.is_closing_logs && self.queues.values().any(|queue| !queue.begun.is_empty());
+        self.is_closing_logs = self.is_closing_logs && self.active_queues().any(|queue| !queue.begun.is_empty());
         let mut taken = Vec::new();
         let mut left = bytes.max(1);
-        let order: Vec<PartitionId> = self
-            .queues
-            .range(self.next..)
-            .chain(self.queues.range(..self.next))
-            .filter(|(_, q)| !q.chunks.is_empty())
-            .map(|(&p, _)| p)
-            .collect();
+        let order = self.active.range(self.next..).chain(self.active.range(..self.next));
         let mut progress = true;
         while left > 0 && progress {
             progress = false;
-            for &partition in &order {
+            for &partition in order.clone() {
                 let queue = self.queues.get_mut(&partition).expect("from the same map");
                 let opens_a_log = |chunk: &Chunk| matches!(chunk.part, ChunkPart::Fragment { first: true, .. });
                 if !queue.is_ready() || self.is_closing_logs && queue.chunks.front().is_some_and(opens_a_log) {
                     continue;
                 }
-                let Some(chunk) = queue.chunks.pop_front() else { continue };
+                let Some(mut chunk) = queue.chunks.pop_front() else { continue };
                 queue.bytes -= chunk.bytes.len();
+                if let Some(rest) = queue.quota.take(&mut chunk) {
+                    queue.bytes += rest.bytes.len();
+                    queue.chunks.push_front(rest);
+                }
                 left = left.saturating_sub(chunk.bytes.len());
                 taken.push(chunk);
                 progress = true;
@@ -241,6 +261,7 @@ impl Outbox {
                 }
             }
         }
+        self.active.retain(|partition| self.queues.get(partition).is_some_and(|q| !q.chunks.is_empty() || !q.begun.is_empty()));
         self.queued_logs -= taken.iter().map(|c| u64::from(c.logs)).sum::<u64>();
         taken
     }
@@ -251,6 +272,7 @@ impl Outbox {
             let queue = self.queues.get_mut(&chunk.partition).expect("taken from here");
             queue.bytes += chunk.bytes.len();
             self.queued_logs += u64::from(chunk.logs);
+            self.active.insert(chunk.partition);
             queue.chunks.push_front(chunk);
         }
     }
@@ -270,6 +292,7 @@ impl Outbox {
             checksum: chunk.checksum,
         }));
         let ChunkPart::Fragment { last, .. } = chunk.part else { return };
+        self.active.insert(chunk.partition);
         let queue = self.queues.get_mut(&chunk.partition).expect("taken from here");
         if last {
             queue.begun.clear();
@@ -281,7 +304,8 @@ impl Outbox {
     }
 
     fn restart_broken_logs(&mut self, term: Term) {
-        for queue in self.queues.values_mut().filter(|q| !q.begun.is_empty() && q.begun_in != term) {
+        for partition in &self.active {
+            let Some(queue) = self.queues.get_mut(partition).filter(|q| q.begun_in != term) else { continue };
             for chunk in std::mem::take(&mut queue.begun).into_iter().rev() {
                 queue.bytes += chunk.bytes.len();
                 queue.chunks.push_front(chunk);
@@ -330,7 +354,8 @@ impl Outbox {
 
     /// Everything not proposed yet is lost. Its bytes are released at once; the loss is told in its place.
     pub fn lose_queued(&mut self, decided: &mut Vec<Decided>) {
-        for (&partition, queue) in &mut self.queues {
+        for partition in std::mem::take(&mut self.active) {
+            let queue = self.queues.get_mut(&partition).expect("a partition of this group");
             if !queue.begun.is_empty() {
                 self.abandoned_in = self.abandoned_in.max(Some(queue.begun_in));
             }

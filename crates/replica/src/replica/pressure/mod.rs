@@ -1,21 +1,28 @@
-//! Back-pressure: how many logs a leader accepts, for a host that executes after the commit.
+//! Back-pressure for a host that executes after the commit: how quickly a leader proposes its logs,
+//! and how many of them may wait.
 //!
-//! - `controller.rs`: [`Pressure`], which follows the logs of each partition. Read this first
+//! - `controller.rs`: [`Pressure`], which connects the parts below. Read this first
+//! - `pacer.rs`: how much of one partition may be proposed
 //! - `window.rs`: how much one replica can apply in `raft.apply_backlog_ms`
-//! - `allowance.rs`: the result, which the intake queues enforce
+//! - `follower.rs`: whether the quickest follower limits a partition
+//! - `standing_queue.rs`: when submitters are slowed
+//! - `account.rs`: which bytes count against `raft.queue_bytes`
+//! - `amount.rs`: the quantities that these exchange
 //!
-//! # Design
-//!
-//! - Rates come from the slots and indexes that are reported anyway. The apply workers read no clock,
-//!   and followers of earlier releases count too.
-//! - A follower reports only whole entries, and one index for all partitions. Its delay is blamed on
-//!   the partition of the entry after that index.
+//! Rates come from the slots and indexes that are reported anyway. The apply workers read no clock,
+//! and followers of earlier releases count too.
 
-mod allowance;
+mod account;
+mod amount;
 mod controller;
+mod follower;
+mod pacer;
+mod standing_queue;
 #[cfg(test)]
 mod tests;
 mod window;
 
-pub use allowance::{Allowance, Amount};
-pub(super) use controller::{Pressure, Successor, View};
+pub(super) use amount::Quota;
+pub use amount::{Allowance, Amount};
+pub(super) use controller::{Pressure, View};
+pub(super) use follower::Successor;

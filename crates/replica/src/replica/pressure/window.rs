@@ -1,13 +1,13 @@
 //! How much of one partition a replica can apply within the horizon, `raft.apply_backlog_ms`.
 //!
-//! Each applied log gives a rate: what was applied since its submission, over that time. The rate is
+//! Each applied log gives a rate: what was applied since its proposal, over that time. The rate is
 //! a lower bound, and so can always widen the window. It narrows the window only if the log has
 //! waited after its commit, because the host was then applying as fast as it could.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::allowance::Amount;
+use super::amount::Amount;
 use crate::ids::Time;
 
 /// The window before any measurement.
@@ -22,7 +22,7 @@ const EXACT_BATCHES: usize = 256;
 const RESOLUTION: u64 = 32;
 
 /// How much had been applied at some time.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct Reading {
     at: Time,
     applied: Amount,
@@ -37,7 +37,7 @@ pub struct Batch {
     pub total: Amount,
     /// The replica's position before and after it has applied them.
     pub positions: Range<u64>,
-    pub submitted: Reading,
+    pub proposed: Reading,
     pub committed_at: Time,
 }
 
@@ -57,10 +57,8 @@ pub struct Window {
     passed: Amount,
     applied: Amount,
     progressed_at: Time,
-    /// No rate is measured across this reading.
-    resumed: Reading,
-    /// Whether the last applied log had waited, or `None` before the first.
-    is_slow: Option<bool>,
+    /// The last applied log had waited.
+    is_slow: bool,
 }
 
 impl Window {
@@ -72,8 +70,7 @@ impl Window {
             passed: total,
             applied: total,
             progressed_at: Time(0),
-            resumed: Reading::default(),
-            is_slow: None,
+            is_slow: false,
         }
     }
 
@@ -85,33 +82,17 @@ impl Window {
         self.applied.plus(self.size)
     }
 
-    pub fn is_measured(&self) -> bool {
-        self.is_slow.is_some()
+    pub fn size(&self) -> Amount {
+        self.size
     }
 
     pub fn is_slow(&self) -> bool {
-        self.is_slow == Some(true)
-    }
-
-    /// At the measured rate, the first batch takes longer than `elapsed_ms`.
-    pub fn needs_more_than(&self, elapsed_ms: u64, horizon_ms: u64) -> bool {
-        let Some(first) = self.batches.front().filter(|_| self.is_measured()) else { return false };
-        self.applied.plus(self.size.scaled(elapsed_ms, horizon_ms)).is_below(first.total)
-    }
-
-    pub fn has_backlog(&self) -> bool {
-        !self.batches.is_empty()
+        self.is_slow
     }
 
     pub fn reading(&self, now: Time) -> Reading {
         let began = self.batches.front().map_or(now, |it| it.committed_at.max(self.progressed_at));
         Reading { at: now, applied: self.applied, head_start_us: now.0 - began.0 }
-    }
-
-    /// The host was blocked until now, which says nothing about the cost of its logs.
-    pub fn resume(&mut self, now: Time) {
-        self.progressed_at = now;
-        self.resumed = self.reading(now);
     }
 
     pub fn push(&mut self, batch: Batch) {
@@ -124,11 +105,11 @@ impl Window {
         }
     }
 
-    /// The replica has reached `position`. Returns whether it has applied further logs.
-    pub fn advance(&mut self, position: u64, rule: Rule, now: Time) -> bool {
+    /// The replica has reached `position`.
+    pub fn advance(&mut self, position: u64, rule: Rule, now: Time) {
         let (before, mut latest) = (self.applied, None);
         while let Some(batch) = self.batches.front().filter(|it| it.positions.start < position) {
-            latest = Some((batch.submitted, batch.committed_at));
+            latest = Some((batch.proposed, batch.committed_at));
             let Range { start, end } = batch.positions;
             if position < end {
                 let part = batch.total.minus(self.passed).scaled(position - start, end - start);
@@ -138,13 +119,10 @@ impl Window {
             (self.passed, self.applied) = (batch.total, batch.total);
             self.batches.pop_front();
         }
-        let Some((submitted, committed_at)) = latest.filter(|_| self.applied != before) else {
-            return false;
-        };
-        self.progressed_at = now;
-        let since = if submitted.at < self.resumed.at { self.resumed } else { submitted };
-        self.measure(since, committed_at.max(since.at), rule, now);
-        true
+        if let Some((proposed, committed_at)) = latest.filter(|_| self.applied != before) {
+            self.progressed_at = now;
+            self.measure(proposed, committed_at, rule, now);
+        }
     }
 
     fn measure(&mut self, since: Reading, committed_at: Time, rule: Rule, now: Time) {
@@ -164,6 +142,6 @@ impl Window {
             true if waited_us <= horizon_us => self.size.at_most(INITIAL),
             true => Amount::one_log(1),
         };
-        (self.size, self.is_slow) = (size.at_least(least), Some(is_slow));
+        (self.size, self.is_slow) = (size.at_least(least), is_slow);
     }
 }

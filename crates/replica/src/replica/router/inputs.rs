@@ -105,7 +105,7 @@ impl Replica {
     fn tick_member(&mut self, elapsed_ms: u64) {
         self.callbacks.tick(self.dispatcher.streams().oldest_held(), elapsed_ms);
         self.transfer.set_round_trip_ms(self.peers.round_trip_ms());
-        let logs_wait = self.outbox.undecided_logs() > 0 || !self.host.is_announced();
+        let logs_wait = self.awaits_commit() || !self.host.is_announced();
         let (view, now) = (shard_view!(self), self.now());
         if let (Some(node), Some(leading)) = (self.phase.node(), &mut self.leading) {
             leading.count_ticks(elapsed_ms, view.election_ms);
@@ -433,7 +433,7 @@ impl Replica {
         }
     }
 
-    fn accept(&mut self, chunk: Chunk) {
+    fn accept(&mut self, mut chunk: Chunk) {
         if let Some(text) = self.host.chunk_accepted(&chunk) {
             self.remind("timestamps", "", Severity::Error, text);
             self.reach(Milestone::TimestampDidNotRise);
@@ -445,12 +445,7 @@ impl Replica {
             return;
         }
         if let Some(pressure) = &mut self.pressure {
-            pressure.submitted(
-                chunk.partition,
-                chunk.logs,
-                chunk.queued_bytes,
-                self.clock.moment(),
-            );
+            pressure.accept(&mut chunk);
         }
         self.outbox.push(chunk);
         if !is_promise && self.host.log_accepted() && self.policy().expects_no_submissions() {
@@ -459,9 +454,11 @@ impl Replica {
     }
 
     /// Whether the outbox of `partition` has space. If not, leave logs in the intake queue, where
-    /// small ones are batched.
+    /// small ones are batched. With back-pressure, each tick takes all logs, to account for them.
     pub fn wants(&self, partition: PartitionId) -> bool {
-        self.outbox.queued_bytes(partition) < self.config.limits.outbox_bytes
+        let is_paced = || self.pressure.is_some() && self.outbox.awaits_quota(partition);
+        self.pressure_tick_ms.is_some()
+            || self.outbox.queued_bytes(partition) < self.config.limits.outbox_bytes && !is_paced()
     }
 
     /// The logs that were accepted here and have no outcome yet.
@@ -485,6 +482,9 @@ impl Replica {
     pub fn delivered(&mut self, partition: PartitionId, slot: Slot) {
         self.clock.mark_active();
         self.dispatcher.delivered(partition, slot);
+        if let Some(pressure) = &mut self.pressure {
+            pressure.deliver(partition, slot, self.clock.moment());
+        }
     }
 
     /// Starts a read barrier, and returns the number with which `Event::Read` reports its end. It
@@ -507,6 +507,8 @@ impl Replica {
         if !std::mem::replace(&mut self.incarnation.is_shutting_down, true) {
             self.announce_standing();
         }
+        // This lifts the pacing at once.
+        self.tick_pressure(0);
         self.poll_snapshots();
         // No further log will carry the commit index.
         self.with_node(|node| node.delay_commits(false));

@@ -5,7 +5,7 @@
 //! - `turn.rs`: [`Replica::advance`], which runs raft-rs and applies the committed entries
 //! - `control.rs`: proposes and applies the control entries
 //! - `memory.rs`: which entries leave memory, and when
-//! - `pressure.rs`: how many logs the intakes may accept
+//! - `pressure.rs`: the pace of the proposals, and what the intakes may accept
 //! - `leadership.rs`: elections, leadership transfer and changes of role
 //! - `drain.rs`: drains, and their grants
 //! - `links.rs`: which links work, and where leadership should therefore be
@@ -168,6 +168,8 @@ pub struct Replica {
     commit_marks: Marks,
     /// Only for a host that executes after the commit and gets receipts.
     pressure: Option<Pressure>,
+    /// The time that the ticks of this turn cover, if `pressure` is to be ticked at its end.
+    pressure_tick_ms: Option<u64>,
     outbox: Outbox,
     dispatcher: Dispatcher,
     history: History,
@@ -230,6 +232,7 @@ impl Replica {
             links: LinkMonitor::default(),
             commit_marks: Marks::default(),
             pressure: None,
+            pressure_tick_ms: None,
             outbox: Outbox::new(&config.partitions),
             dispatcher: Dispatcher::new(&config),
             history: History::new(config.spill.take()),

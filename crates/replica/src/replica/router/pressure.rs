@@ -4,9 +4,9 @@ use super::Replica;
 use crate::ids::{LogIndex, PartitionId};
 use crate::replica::config::majority_of;
 use crate::replica::node::Node;
-use crate::replica::output::WaitsFor;
+use crate::replica::output::{Event, WaitsFor};
 use crate::replica::payload::Payload;
-use crate::replica::pressure::{Allowance, Pressure, Successor, View};
+use crate::replica::pressure::{Pressure, Successor, View};
 
 /// The status names a backlog once it is one to two times this old.
 const BACKLOG_MS: u64 = 250;
@@ -19,14 +19,11 @@ impl Replica {
         self.pressure = Some(Pressure::new(partitions, timing.apply_backlog_ms, receipt_bytes));
     }
 
-    /// With back-pressure, what the intake may accept. Pass it on before the events of each turn.
-    pub fn allowance(&self, partition: PartitionId) -> Option<Allowance> {
-        self.pressure.as_ref()?.allowance(partition)
-    }
-
-    /// An apply worker's progress may let submitters continue.
+    /// An apply worker's progress may let logs be proposed, or submitters continue.
     pub fn submitters_await_delivery(&self) -> bool {
-        self.pressure.as_ref().is_some_and(|it| !self.host.refuses_logs() && it.is_full())
+        self.pressure
+            .as_ref()
+            .is_some_and(|it| it.awaits_delivery() || !self.outbox.is_queue_empty())
     }
 
     /// Whose callbacks are behind. The replica may still be serving, unlike in
@@ -43,36 +40,61 @@ impl Replica {
         if let Some(commit) = self.node().map(|node| node.commit_index()) {
             self.commit_marks.note(self.now(), BACKLOG_MS, commit, commit);
         }
-        if let Some(pressure) = &mut self.pressure {
-            pressure.tick(elapsed_ms);
+        if self.pressure.is_some() {
+            *self.pressure_tick_ms.get_or_insert(0) += elapsed_ms;
         }
     }
 
-    pub(super) fn update_pressure(&mut self) {
-        let is_active = self.pressure.is_some() && !self.host.refuses_logs();
-        let view = is_active.then(|| self.pressure_view());
+    /// Some accepted log waits for a commit, and not merely for its turn to be proposed.
+    pub(super) fn awaits_commit(&self) -> bool {
+        let outbox = &self.outbox;
+        let is_paced = self.pressure.is_some() && outbox.is_settled() && !outbox.has_proposals();
+        outbox.undecided_logs() > 0 && !is_paced
+    }
+
+    /// Ends a turn that has had a tick, and has therefore emptied the intakes.
+    pub(super) fn finish_pressure_tick(&mut self) {
+        let Some(elapsed_ms) = self.pressure_tick_ms.take() else { return };
+        let view = (!self.host.refuses_logs()).then(|| self.pressure_view(elapsed_ms));
         let Some(pressure) = &mut self.pressure else { return };
         match view {
-            Some(view) => pressure.update(
-                &view,
-                |partition| self.dispatcher.progress(partition),
-                |index| owner(self.phase.node()?, index),
-            ),
+            Some(view) => pressure.tick(&view, |index| owner(self.phase.node()?, index)),
             None => pressure.reset(),
+        }
+        self.apply_pressure();
+    }
+
+    /// Passes what has changed to the outbox and the intakes.
+    pub(super) fn apply_pressure(&mut self) {
+        let Some(pressure) = &mut self.pressure else { return };
+        let (events, memory_bytes) = (&mut self.out.events, self.config.limits.log_memory_bytes);
+        while let Some((partition, update)) = pressure.take_update(memory_bytes) {
+            self.outbox.set_quota(partition, update.quota);
+            // A limit takes effect before the space that it applies to.
+            if let Some(allowance) = update.allowance {
+                events.push(Event::Allowance(partition, allowance));
+            }
+            if update.released_bytes > 0 {
+                events.push(Event::Released { partition, bytes: update.released_bytes });
+            }
         }
     }
 
-    fn pressure_view(&self) -> View {
-        let saver = self.policy().saver;
+    fn pressure_view(&self, elapsed_ms: u64) -> View {
+        // A leader resigns only once it has committed everything.
+        let must_resign =
+            || !self.outbox.is_queue_empty() && self.impediments().reason_to_resign().is_some();
+        let used_bytes = self.dispatcher.memory(self.node()).bytes();
         View {
             now: self.clock.moment(),
-            is_announced: self.host.is_announced(),
+            elapsed_ms,
+            commit: self.dispatcher.head().applied(),
             delivered: self.dispatcher.delivered_index(),
-            stalled_ms: self.callbacks.stalled_ms(),
-            saved_bytes: saver.advert().filter(|_| saver.is_in_callbacks()).map(|it| it.bytes),
-            is_hashing: self.checks.participant().is_in_callbacks(),
             successor: self.quickest_follower(),
-            log_memory_bytes: self.config.limits.log_memory_bytes,
+            is_draining: self.incarnation.is_shutting_down
+                || self.transfer.is_active()
+                || must_resign(),
+            free_bytes: self.config.limits.log_memory_bytes.saturating_sub(used_bytes),
         }
     }
 

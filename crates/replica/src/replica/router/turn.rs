@@ -52,6 +52,7 @@ impl Replica {
         self.evict_entries();
         self.open_windows();
         self.request_reads();
+        self.apply_pressure();
         for pass in 1.. {
             self.poll_cluster();
             self.update_gate();
@@ -82,7 +83,7 @@ impl Replica {
         self.report_to_cluster();
         self.direct_host();
         self.update_replay_floor();
-        self.update_pressure();
+        self.finish_pressure_tick();
         self.flush(out);
         if let Some(node) = self.node().filter(|_| cfg!(debug_assertions)) {
             self.dispatcher.validate(node);
@@ -175,6 +176,9 @@ impl Replica {
             };
             for (chunk, index) in chunks.into_iter().zip(first.0..) {
                 proposed_bytes += chunk.bytes.len() + ENTRY_OVERHEAD_BYTES;
+                if let Some(pressure) = &mut self.pressure {
+                    pressure.propose(&chunk, LogIndex(index), self.clock.moment());
+                }
                 self.outbox.proposed(chunk, LogIndex(index), term);
             }
         }
@@ -182,6 +186,9 @@ impl Replica {
 
     pub(super) fn lose_queued(&mut self) {
         let had_transactions = self.outbox.has_queued_transactions();
+        if let Some(pressure) = &mut self.pressure {
+            pressure.lose_queued();
+        }
         self.settle(|outbox, decided| outbox.lose_queued(decided));
         // A fragmented log is counted with its last fragment, which may still be in the intake.
         self.note_loss(had_transactions && self.undecided_logs() == 0);
@@ -195,10 +202,11 @@ impl Replica {
             self.give_up_undo("a log without a timestamp was lost");
         }
         if let Some(pressure) = &mut self.pressure {
-            let (index, now) = (self.dispatcher.head().applied(), self.clock.moment());
-            for outcome in &decided {
-                pressure.decided(outcome.partition, outcome.logs, index, now);
+            let (head, now) = (self.dispatcher.head(), self.clock.moment());
+            for outcome in &mut decided {
+                pressure.decide(outcome, (head.applied(), head.last_slot(outcome.partition)), now);
             }
+            self.apply_pressure();
         }
         let has_lost = self.dispatcher.settle(decided.drain(..), &mut self.out);
         self.outbox.keep_buffer(decided);

@@ -1,7 +1,7 @@
 use super::*;
 
-fn one_log_after(settled: u64) -> Allowance {
-    Allowance { limit: Amount::default(), settled, guaranteed: 1, excess_bytes: 0 }
+fn one_log_after(logs: u64) -> Allowance {
+    Allowance { limit: Amount { logs: logs + 1, bytes: u64::MAX } }
 }
 
 fn try_submit(intake: &Intake, length: usize) -> bool {
@@ -9,7 +9,7 @@ fn try_submit(intake: &Intake, length: usize) -> bool {
 }
 
 #[test]
-fn tasks_that_are_not_polled_do_not_hold_the_window_and_the_first_keeps_its_turn() {
+fn tasks_that_are_not_polled_do_not_hold_the_allowance_and_the_first_keeps_its_turn() {
     let (intake, _, wakers) = full_with_tasks();
     intake.set_allowance(one_log_after(0));
     intake.release(100_000);
@@ -22,11 +22,11 @@ fn tasks_that_are_not_polled_do_not_hold_the_window_and_the_first_keeps_its_turn
     assert_eq!([(); 2].map(|()| try_submit(&intake, 1)), [true, false]);
     assert_eq!(first.poll(&wakers[0]), Poll::Ready(Ok(4)));
     drop(first);
-    assert!(second.poll(&wakers[1]).is_pending() && intake.is_window_full());
+    assert!(second.poll(&wakers[1]).is_pending());
 }
 
 #[test]
-fn long_logs_that_are_copied_at_the_same_time_stay_within_the_window() {
+fn long_logs_that_are_copied_at_the_same_time_stay_within_the_allowance() {
     let (intake, _poll) = intake(IntakeLimits { queue_bytes: 64 << 20, ..LIMITS }, Gate::Open);
     intake.set_allowance(one_log_after(0));
     std::thread::scope(|scope| {
@@ -38,8 +38,12 @@ fn long_logs_that_are_copied_at_the_same_time_stay_within_the_window() {
 }
 
 #[test]
-fn excess_receipts_take_space_in_the_queue() {
-    let (intake, _poll) = intake(IntakeLimits { queue_bytes: 1_000, ..LIMITS }, Gate::Open);
-    intake.set_allowance(Allowance { excess_bytes: 900, ..Allowance::default() });
-    assert!(!try_submit(&intake, 200) && try_submit(&intake, 50));
+fn the_allowance_delays_a_submitter_that_waits_but_does_not_refuse_it() {
+    let submit_wait = Duration::from_millis(5);
+    let limits = IntakeLimits { queue_bytes: 1_000, submit_wait, ..LIMITS };
+    let (intake, _poll) = intake(limits, Gate::Open);
+    intake.set_allowance(Allowance { limit: Amount::default() });
+    assert!(!try_submit(&intake, 600));
+    assert_eq!(intake.submit(&[0; 600]), Ok(1));
+    assert!(matches!(intake.submit(&[0; 600]), Err(Refusal::QueueFull { .. })));
 }

@@ -190,14 +190,6 @@ pub(super) fn is_stranded(world: &World, life: &Process) -> bool {
 
 /// New logs are committed and delivered everywhere.
 fn probe(world: &mut World) -> Checked {
-    // A submitter may have to wait until the leader learns what the followers have applied.
-    let report_ms = 2 * world.cx.plan.timing.heartbeat_ms + 2 * world.cx.plan.latency_us.1 / 1_000;
-    world.poll(report_ms, |it| {
-        let is_open = |leader: &Process| {
-            (0..it.cx.plan.partitions).all(|partition| leader.intakes.is_allowed(partition))
-        };
-        it.leader(SHARD).is_some_and(is_open)
-    })?;
     let leader = world.leader(SHARD).expect("the shard is healthy").machine;
     let before = [Count::Accepted, Count::Delivered].map(|it| world.count(it));
     for partition in 0..world.cx.plan.partitions {

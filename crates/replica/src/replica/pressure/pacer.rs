@@ -1,0 +1,128 @@
+//! Follows the proposals of one partition until the leader and its quickest follower have applied
+//! them.
+
+use std::collections::VecDeque;
+
+use super::amount::{Amount, HalfRate, Quota};
+use super::window::{Batch, Reading, Rule, Window};
+use crate::ids::{LogIndex, Slot, Time};
+
+/// An entry whose commit is awaited.
+struct Proposal {
+    index: LogIndex,
+    logs: u64,
+    total: Amount,
+    own: Reading,
+    successor: Reading,
+}
+
+pub struct Pacer {
+    /// Like all totals, it counts from the start of the process.
+    proposed: Amount,
+    committed_logs: u64,
+    in_flight: VecDeque<Proposal>,
+    own: Window,
+    successor: Window,
+    /// `None` while no follower limits this partition.
+    successor_limit: Option<Amount>,
+    /// The successor's window is full. If it is far behind, that must not stop the shard.
+    overrun: Option<HalfRate>,
+}
+
+impl Pacer {
+    /// Takes the logs up to `proposed` as applied, and begins with small windows.
+    pub fn after(proposed: Amount) -> Self {
+        let (own, successor) = (Window::after(proposed), Window::after(proposed));
+        Self {
+            proposed,
+            committed_logs: proposed.logs,
+            in_flight: VecDeque::new(),
+            successor_limit: Some(successor.limit()),
+            own,
+            successor,
+            overrun: None,
+        }
+    }
+
+    pub fn reset(&mut self) {
+        *self = Self::after(self.proposed);
+    }
+
+    /// Only the last fragment of a long log counts as a log.
+    pub fn propose(&mut self, amount: Amount, index: LogIndex, now: Time) {
+        self.proposed = self.proposed.plus(amount);
+        if amount.logs > 0 {
+            let (own, successor) = (self.own.reading(now), self.successor.reading(now));
+            let (logs, total) = (amount.logs, self.proposed);
+            self.in_flight.push_back(Proposal { index, logs, total, own, successor });
+        }
+    }
+
+    /// The entry at `index` is committed, and its logs end at `slot`.
+    pub fn commit(&mut self, index: LogIndex, Slot(slot): Slot, now: Time) {
+        // It may have been proposed before a reset.
+        if self.in_flight.front().is_none_or(|first| first.index != index) {
+            return;
+        }
+        let Some(Proposal { logs, total, own, successor, .. }) = self.in_flight.pop_front() else {
+            return;
+        };
+        self.committed_logs = total.logs;
+        let batch = |positions, proposed| Batch { total, positions, proposed, committed_at: now };
+        self.own.push(batch(slot.saturating_sub(logs)..slot, own));
+        self.successor.push(batch(index.0 - 1..index.0, successor));
+    }
+
+    pub fn deliver(&mut self, Slot(slot): Slot, horizon_us: u64, now: Time) {
+        self.own.advance(slot, Rule { horizon_us, delay_us: 0, may_narrow: true }, now);
+    }
+
+    pub fn follow_successor(&mut self, delivered: LogIndex, rule: Rule, now: Time) {
+        self.successor.advance(delivered.0, rule, now);
+    }
+
+    /// Sets whether the successor's window applies.
+    pub fn limit_by_successor(&mut self, applies: bool) {
+        let (mut limit, applied) = (self.successor.limit(), self.successor.applied());
+        if applies && !self.proposed.is_below(limit) {
+            let begin = HalfRate { first_limit: self.proposed, first_applied: applied };
+            limit = limit.at_least(self.overrun.get_or_insert(begin).limit(applied));
+        } else {
+            self.overrun = None;
+        }
+        self.successor_limit = applies.then_some(limit);
+    }
+
+    pub fn quota(&self) -> Quota {
+        let limit = self.own.limit().at_most(self.successor_limit.unwrap_or(Amount::MAX));
+        let window = self.own.size().at_most(self.successor.size());
+        Quota { left: limit.minus(self.proposed), window }
+    }
+
+    /// A window is full because of an `apply`, and not because commits are slow or missing.
+    pub fn waits_for_apply(&self) -> bool {
+        let is_slow = self.own.is_slow() || self.successor.is_slow();
+        self.quota().is_used_up() && (is_slow || !self.has_proposals())
+    }
+
+    pub fn has_proposals(&self) -> bool {
+        !self.in_flight.is_empty()
+    }
+
+    pub fn committed_logs(&self) -> u64 {
+        self.committed_logs
+    }
+
+    /// On this replica.
+    pub fn applied(&self) -> Amount {
+        self.own.applied()
+    }
+
+    pub fn unapplied_logs(&self) -> u64 {
+        self.committed_logs - self.own.applied().logs
+    }
+
+    pub fn is_successor_slow(&self) -> bool {
+        self.successor.is_slow()
+    }
+}

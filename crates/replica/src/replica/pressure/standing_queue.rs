@@ -1,0 +1,87 @@
+//! Tells an overload of one partition from a burst, and slows the submitters while it lasts.
+
+use std::collections::VecDeque;
+
+use super::amount::{Allowance, Amount, HalfRate};
+use super::pacer::Pacer;
+
+/// After each sign of progress, this much time counts as spent on applying.
+const PROGRESS_MS: u64 = 100;
+/// A host that applies nothing for this long may be blocked by a lock that its submitter holds.
+const BLOCKED_MS: u64 = 1_000;
+
+/// The total of the logs that had been accepted when the clock showed `at_ms`.
+struct Arrival {
+    logs: u64,
+    at_ms: u64,
+}
+
+/// It exists while logs of the partition wait to be proposed, and so ends once they have drained.
+pub struct StandingQueue {
+    /// Advances only while the shard commits and `apply` makes progress.
+    clock_ms: u64,
+    arrivals: VecDeque<Arrival>,
+    /// The committed and the applied logs at the last sign of progress.
+    progress: (u64, u64),
+    quiet_ms: u64,
+    is_standing: bool,
+    admission: Option<HalfRate>,
+    allowance: Allowance,
+}
+
+impl StandingQueue {
+    pub fn new(pacer: &Pacer) -> Self {
+        Self {
+            clock_ms: 0,
+            arrivals: VecDeque::new(),
+            progress: (pacer.committed_logs(), pacer.applied().logs),
+            quiet_ms: PROGRESS_MS,
+            is_standing: false,
+            admission: None,
+            allowance: Allowance::default(),
+        }
+    }
+
+    /// `accepted` is the total, of which `unproposed_logs` still wait.
+    pub fn tick(
+        &mut self,
+        pacer: &Pacer,
+        (accepted, unproposed_logs): (Amount, u64),
+        elapsed_ms: u64,
+        horizon_ms: u64,
+    ) {
+        let (committed, applied) = (pacer.committed_logs(), pacer.applied());
+        let commits = committed != self.progress.0 || !pacer.has_proposals();
+        if commits && applied.logs != self.progress.1 {
+            (self.progress, self.quiet_ms) = ((committed, applied.logs), 0);
+        }
+        if self.quiet_ms < PROGRESS_MS && pacer.waits_for_apply() {
+            self.clock_ms += elapsed_ms;
+        }
+        self.quiet_ms += elapsed_ms;
+        self.is_standing =
+            self.is_standing || self.oldest_wait_ms(accepted.logs, unproposed_logs) >= horizon_ms;
+
+        let begin = HalfRate { first_limit: accepted, first_applied: applied };
+        let is_limited = self.is_standing && self.quiet_ms < BLOCKED_MS;
+        self.admission = is_limited.then(|| self.admission.unwrap_or(begin));
+        self.allowance.limit = self.admission.map_or(Amount::MAX, |rate| rate.limit(applied));
+    }
+
+    pub fn allowance(&self) -> Allowance {
+        self.allowance
+    }
+
+    fn oldest_wait_ms(&mut self, accepted_logs: u64, unproposed_logs: u64) -> u64 {
+        let proposed =
+            self.arrivals.partition_point(|it| it.logs <= accepted_logs - unproposed_logs);
+        self.arrivals.drain(..proposed);
+        match self.arrivals.back_mut() {
+            Some(last) if last.at_ms == self.clock_ms || last.logs == accepted_logs => {
+                last.logs = accepted_logs;
+            }
+            _ => self.arrivals.push_back(Arrival { logs: accepted_logs, at_ms: self.clock_ms }),
+        }
+        self.arrivals.front().map_or(0, |oldest| self.clock_ms - oldest.at_ms)
+    }
+}
