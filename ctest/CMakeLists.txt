@@ -1,7 +1,6 @@
 # Our own tests. Only when mako-raft is the top project (MAKO_RAFT_TESTS).
 #
 #   process_test/ the driver of all tests with real processes, the soaks and the demo
-#   bench/     a replica for mako-raft-bench on the C++ surface
 #   node/      a host that knows only Mako's declarations, and records every callback
 #   snapshots/ two hosts that behave like Mako and take snapshots
 #   wan/       an emulated wide-area network, and the replicas that the benchmark runs on it
@@ -34,35 +33,6 @@ add_subdirectory(process_test)
 add_subdirectory(node)
 add_subdirectory(snapshots)
 add_subdirectory(wan)
-
-# Driven by mako-raft-bench run --node.
-add_executable(bench_node bench/bench_node.cc)
-target_link_libraries(bench_node PRIVATE compiled_helper Threads::Threads)
-mako_raft_strict(bench_node)
-# Not for the figures: every log is checked on every replica, by both programs' rules.
-set(mako_raft_bench "${CMAKE_CURRENT_BINARY_DIR}/mako-raft-bench")
-mako_raft_run_cargo(mako_raft_build_bench --bin=mako-raft-bench "mako-raft-bench=${mako_raft_bench}")
-# Not in ALL: who builds the library does not need it. Its tests build it first.
-add_custom_target(mako_raft_bench
-  COMMAND ${mako_raft_build_bench}
-  WORKING_DIRECTORY "${MAKO_RAFT_ROOT}"
-  USES_TERMINAL
-  VERBATIM
-  COMMENT "mako-raft: mako-raft-bench")
-# Not both at once: each takes all cores.
-add_dependencies(mako_raft_bench mako_raft_cargo)
-add_test(NAME bench.program_is_built
-  COMMAND "${CMAKE_COMMAND}" --build "${CMAKE_BINARY_DIR}" --target mako_raft_bench)
-set_tests_properties(bench.program_is_built PROPERTIES FIXTURES_SETUP mako_raft_bench RUN_SERIAL ON TIMEOUT 900)
-function(mako_raft_bench_test name)
-  add_test(NAME bench.${name} COMMAND "${mako_raft_bench}" run --node $<TARGET_FILE:bench_node>
-    --seconds 0.5 --warmup 0.2 ${ARGN})
-  set_tests_properties(bench.${name} PROPERTIES FIXTURES_REQUIRED mako_raft_bench TIMEOUT 120
-    PASS_REGULAR_EXPRESSION "logs in order on every replica")
-endfunction()
-mako_raft_bench_test(many_outstanding --size 100 --outstanding 1024)
-mako_raft_bench_test(open_loop_on_many_partitions --size 1024 --partitions 24 --rate 5000)
-mako_raft_bench_test(long_logs_beside_short_ones --partitions 2 --outstanding 8 --beside 25000000 --beside-every-ms 100)
 
 # --- examples -----------------------------------------------------------------------------------
 
@@ -340,8 +310,7 @@ set_tests_properties(foreign.which_cargo PROPERTIES TIMEOUT 120)
 # Cargo is called on every build; with nothing changed it has nothing to do.
 add_test(NAME foreign.a_second_build_compiles_nothing
   COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/foreign/built_twice.sh" "${CMAKE_COMMAND}" "${CMAKE_BINARY_DIR}")
-set_tests_properties(foreign.a_second_build_compiles_nothing PROPERTIES
-  FIXTURES_REQUIRED mako_raft_bench TIMEOUT 300 RUN_SERIAL ON)
+set_tests_properties(foreign.a_second_build_compiles_nothing PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
 
 # One that hangs is to be shown with what it said, before the whole run is out of time.
 get_property(mako_raft_tests DIRECTORY PROPERTY TESTS)

@@ -1,8 +1,6 @@
 #!/usr/bin/env bash
-# Measures the library on this machine and updates the tables of docs/performance.md, its plots and docs/performance.json.
+# Measures the library on this machine. tools/mako-raft-bench/README.md describes the methods.
 #
-#   scripts/bench.sh [OPTION]...            runs the standard suite (options of `mako-raft-bench suite`)
-#   scripts/bench.sh --long [OPTION]...     runs ten minutes of full load (options of `mako-raft-bench endure`)
 #   scripts/bench.sh --report               regenerates the page, and prints the goals and all cells between regions
 #   scripts/bench.sh --stale                lists the saved results that predate a change to the library
 #   scripts/bench.sh --tls                  compares the library's TLS record layer with that of rustls
@@ -32,9 +30,6 @@
 #   latency-growing-half latency-light tls-latency near-far near-far-saturated elections-300 elections-loss tpcc-off
 #   tpcc-lz4 tpcc-zstd shared-path rate-limit reads snapshot
 # If WAN_DRIVER is the path of a mako-raft-bench, --wan uses it instead of building one.
-#
-# The C++ API is measured if cmake and a C++ compiler are installed. Mako's allocator is measured if libjemalloc.so.2
-# is installed (Debian: libjemalloc2).
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
@@ -52,31 +47,6 @@ build_bench() { # DIRECTORY TARGET
 build_library() { # DIRECTORY TARGET
   (cd "$1" && CARGO_TARGET_DIR=$2 cargo build --locked --quiet --release --workspace --lib \
     --exclude mako-raft-tests --exclude mako-raft-simulator)
-}
-
-# Sets `cxx` to the option that adds the C++ cells, or leaves it empty.
-build_cxx() {
-  cxx=()
-  if ! command -v cmake >/dev/null || ! command -v "${CXX:-c++}" >/dev/null; then
-    echo "Skipping the C++ cells: cmake or a C++ compiler is not installed" >&2
-    return
-  fi
-  cmake -S . -B "$target/bench" -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_TESTS=ON \
-    -DMAKO_RAFT_CARGO_TARGET_DIR="$target" >/dev/null
-  cmake --build "$target/bench" --target bench_node --parallel "$(nproc)" >/dev/null
-  cxx=(--cxx "$target/bench/ctest/bench_node")
-}
-
-# Sets `preload` to the option that adds the jemalloc cells, or leaves it empty.
-find_jemalloc() {
-  preload=()
-  local library
-  library=$(PATH="$PATH:/sbin:/usr/sbin" ldconfig -p | sed -n 's/.*libjemalloc\.so\.2 .*=> //p' | head -1)
-  if [ -n "$library" ]; then
-    preload=(--preload "$library")
-  else
-    echo "Skipping the cells with Mako's allocator: libjemalloc.so.2 is not installed" >&2
-  fi
 }
 
 against() { # COMMIT [OPTION]...
@@ -172,16 +142,12 @@ case "${1-}" in
   --against) against "${@:2}" ;;
   # The comment at the top of this script.
   -h | --help) sed -n '2,/^[^#]/ { s/^# \{0,1\}//p }' "$root_dir/scripts/bench.sh" ;;
-  --long) build_bench . "$target" && exec "$bench" endure "${@:2}" ;;
+  --long) wrong_line "--long was removed; scripts/soak.sh --volume and --kv-endurance check memory use under prolonged load" ;;
   --tls) build_bench . "$target" && exec "$bench" tls "${@:2}" ;;
   --service) build_bench . "$target" && exec "$bench" service "${@:2}" ;;
   --wan) wan "${@:2}" ;;
   --stale) build_bench . "$target" && exec "$bench" stale "${@:2}" ;;
   --report) build_bench . "$target" && exec "$bench" report docs "${@:2}" ;;
-  *)
-    build_bench . "$target"
-    build_cxx
-    find_jemalloc
-    exec "$bench" suite --data "$target" "${cxx[@]}" "${preload[@]}" "$@"
-    ;;
+  "") wrong_line "choose a benchmark" ;;
+  *) wrong_line "no such option: \"$1\"" ;;
 esac

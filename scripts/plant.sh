@@ -8,7 +8,7 @@ set -euo pipefail
 . "$(dirname "$0")/tools.sh"
 cd "$root_dir" || exit 1
 
-copied=(Cargo.toml Cargo.lock build.rs cbindgen.toml crates src include tests benches configs examples tools ctest/process_test README.md docs)
+copied=(Cargo.toml Cargo.lock build.rs cbindgen.toml crates src include tests configs examples tools ctest/process_test README.md docs)
 copy=$root_dir/target/planted
 # Above this folder git looks for no repository: a patch is then applied where it is called.
 export GIT_CEILING_DIRECTORIES=$root_dir/target

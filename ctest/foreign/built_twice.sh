@@ -6,7 +6,7 @@
 set -euo pipefail
 cmake=$1 build=$2
 both() {
-  for target in mako_raft_cargo mako_raft_bench; do
+  for target in mako_raft_cargo process_test; do
     "$cmake" --build "$build" --target "$target" 2>&1
   done
 }

@@ -6,27 +6,16 @@ use clap::{Parser, Subcommand};
 
 use crate::cluster::WatcherOptions;
 use crate::compare::CompareOptions;
-use crate::endure::EndureOptions;
-use crate::floor::{FloorKind, ReceiverOptions};
 use crate::node::NodeOptions;
-use crate::run_options::RunOptions;
 use crate::service::{ReplicaOptions, ServiceOptions};
-use crate::suite::SuiteOptions;
 use crate::wan::WanOptions;
 
-const EXAMPLES: &str = "\
-Examples:
-  mako-raft-bench run --size 1024 --outstanding 64      one quick measurement
-  mako-raft-bench run --durable /var/tmp --partitions 6
-  mako-raft-bench floor latency 100                     the same machine without Raft
-  mako-raft-bench suite --only latency                  part of the standard suite
-  mako-raft-bench failover 5                            milliseconds without a leader
-
-`mako-raft-bench COMMAND --help` lists a command's options. scripts/bench.sh builds and runs it.";
+const AFTER_HELP: &str =
+    "`mako-raft-bench COMMAND --help` lists a command's options. scripts/bench.sh builds and runs it.";
 
 /// Benchmarks three replicas on this machine through the library's public API.
 #[derive(Debug, Parser)]
-#[command(name = "mako-raft-bench", args_override_self = true, after_help = EXAMPLES)]
+#[command(name = "mako-raft-bench", args_override_self = true, after_help = AFTER_HELP)]
 pub struct Line {
     /// What to do.
     #[command(subcommand)]
@@ -36,26 +25,17 @@ pub struct Line {
 /// What can be asked for.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Measures one workload (a cell), and prints a summary line and a line of JSON
-    Run(RunOptions),
-    /// Measures a baseline of this machine without Raft
-    #[command(subcommand)]
-    Floor(FloorKind),
-    /// Measures the standard cells and writes the report
-    Suite(SuiteOptions),
-    /// Checks that latency, throughput and memory stay stable under prolonged full load
-    Endure(EndureOptions),
     /// Measures three replicas on an emulated wide-area network, and updates performance.md
     Wan(WanOptions),
     /// Regenerates the report from saved results
     Report {
-        /// The directory that contains performance.json and performance/
+        /// The directory that contains performance.md and performance/wan.json
         #[arg(value_name = "DIR", default_value = "docs")]
         folder: PathBuf,
     },
     /// Lists the saved results that predate a change to the library; fails if there are any
     Stale {
-        /// The directory that contains performance.json and performance/
+        /// The directory that contains performance.md and performance/wan.json
         #[arg(value_name = "DIR", default_value = "docs")]
         folder: PathBuf,
     },
@@ -66,12 +46,6 @@ pub enum Command {
     Tls {
         /// The number of rounds
         #[arg(default_value_t = 9)]
-        count: usize,
-    },
-    /// Measures failover after the leader is killed under load
-    Failover {
-        /// The number of runs, each with a new shard
-        #[arg(default_value_t = 10)]
         count: usize,
     },
     /// Measures small logs on a `Shard` host, and its failover under overload
@@ -98,9 +72,6 @@ pub enum Command {
     /// Continues a stopped process at the end of the input
     #[command(hide = true)]
     Watcher(WatcherOptions),
-    /// The receiver of a baseline measurement
-    #[command(hide = true)]
-    FloorReceiver(ReceiverOptions),
 }
 
 /// Why the program ends without what it was asked for.
@@ -156,15 +127,6 @@ pub fn seconds(text: &str) -> Result<f64, String> {
     seconds.ok_or_else(|| "expected seconds, more than 0 and at most 86400".into())
 }
 
-/// The load before something is measured.
-///
-/// # Errors
-/// As of [`seconds`].
-pub fn warmup(text: &str) -> Result<f64, String> {
-    let seconds = text.parse().ok().filter(|seconds| (0.0..=3_600.0).contains(seconds));
-    seconds.ok_or_else(|| "expected seconds, 0 to 3600".into())
-}
-
 /// How often a set is measured.
 ///
 /// # Errors
@@ -205,19 +167,18 @@ mod tests {
     #[test]
     fn the_last_of_two_equal_options_counts() {
         // scripts/bench.sh gives its own `--data` first.
-        let line =
-            Line::try_parse_from("b suite --data a --repeats 2 --data b".split(' ')).unwrap();
-        let Command::Suite(options) = line.command else { panic!("{line:?}") };
-        assert_eq!(options.data, PathBuf::from("b"));
+        let line = "b compare --before /bin/sh --after /bin/sh --data a --data b".split(' ');
+        let matches = Line::command().try_get_matches_from(line).unwrap();
+        let (_, options) = matches.subcommand().unwrap();
+        assert_eq!(options.get_one("data"), Some(&PathBuf::from("b")));
     }
 
     #[test]
     fn times_and_counts_have_bounds() {
-        assert_eq!((seconds("0.2"), warmup("0"), repeats("1000")), (Ok(0.2), Ok(0.0), Ok(1_000)));
+        assert_eq!((seconds("0.2"), repeats("1000")), (Ok(0.2), Ok(1_000)));
         for wrong in ["0", "-1", "NaN", "inf", "86401", "", "5s"] {
             assert!(seconds(wrong).is_err(), "{wrong}");
         }
-        assert!(warmup("-0.1").is_err() && warmup("3601").is_err());
         assert!(repeats("0").is_err() && repeats("1.5").is_err());
     }
 }

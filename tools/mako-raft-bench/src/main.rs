@@ -1,8 +1,8 @@
-//! `mako-raft-bench`: measures the library through its public functions, beside floors without Raft.
+//! `mako-raft-bench`: measures the library through its public functions.
 //!
-//! Three replicas are three processes on loopback, each a copy of this program (`node`) or any other that
-//! speaks its lines. Open `run.rs` for how one figure comes about, `suite/plan.rs` for which ones are taken, and
-//! `report/` for what is made of them. `wan/` measures replicas on an emulated wide-area network instead.
+//! `wan/` measures replicas on an emulated wide-area network, and `compare/` compares two builds there and on
+//! loopback. `service/` measures a `Shard` host, `tls.rs` the record layer, and `soak/` kills and freezes followers
+//! under load. The replicas of `compare/` and `soak/` on loopback are copies of this program (`node/`).
 
 #[macro_use]
 mod stdout;
@@ -12,21 +12,13 @@ mod cell;
 mod clock;
 mod cluster;
 mod compare;
-mod copies;
-mod endure;
-mod faults;
 mod figures;
-mod floor;
 mod node;
 mod pairs;
 mod payload;
-mod progress;
-mod report;
-mod run;
-mod run_options;
 mod scratch;
 mod service;
-mod suite;
+mod soak;
 #[cfg(feature = "tls")]
 mod tls;
 mod usage;
@@ -37,12 +29,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
-use serde::Serialize;
 
 use arguments::{Command, Line, Wrong};
-use faults::{comeback, failover, soak};
-use figures::{json, text, Figures};
-use run_options::RunOptions;
+use soak::{comeback, volume};
 
 fn main() -> ExitCode {
     let command = match Line::try_parse() {
@@ -73,25 +62,12 @@ fn main() -> ExitCode {
 
 fn obey(command: Command) -> Result<(), Wrong> {
     match command {
-        Command::Run(options) => print_cell(&options)?,
-        Command::Floor(kind) => floor::print(&kind)?,
-        Command::Suite(options) => suite::run(&options.checked().map_err(Wrong::Line)?)?,
-        Command::Endure(options) => {
-            options.check().map_err(Wrong::Line)?;
-            endure::run(&options)?;
-        }
         Command::Wan(options) => wan::run(&options)?,
         #[cfg(feature = "tls")]
         Command::Tls { count } => tls::run(count)?,
-        Command::Report { folder } => {
-            report::write(&folder)?;
-            report::print_goals(&folder)?;
-            report::print_endurance(&folder)?;
-            wan::regenerate_report(&folder)?;
-        }
+        Command::Report { folder } => wan::regenerate_report(&folder)?,
         Command::Compare(options) => compare::run(&options)?,
         Command::Stale { folder } => print_stale(&folder)?,
-        Command::Failover { count } => print_failovers(count)?,
         Command::Service(options) => service::run(&options)?,
         Command::Comeback { count } => print_comebacks(count)?,
         Command::Soak { minutes } => print_soak(minutes)?,
@@ -104,38 +80,17 @@ fn obey(command: Command) -> Result<(), Wrong> {
         }
         Command::ServiceReplica(options) => service::run_replica(&options)?,
         Command::Watcher(options) => cluster::run_watcher(&options)?,
-        Command::FloorReceiver(options) => floor::run_receiver(&options)?,
     }
-    Ok(())
-}
-
-/// What `run` says to other programs.
-#[derive(Serialize)]
-struct Measured<'a> {
-    cell: String,
-    bound_mib: f64,
-    figures: &'a Figures,
-}
-
-fn print_cell(options: &RunOptions) -> Result<(), Wrong> {
-    let cell = options.cell().map_err(Wrong::Line)?;
-    if let Some(warning) = options.warning() {
-        eprintln!("warning: {warning}");
-    }
-    let figures = run::measure(options.node.as_ref(), &cell)?;
-    say!("{}", text::line(&cell, &figures));
-    let bound_mib = cell.memory_bound_bytes() as f64 / f64::from(1 << 20);
-    say!("{}", json::line(&Measured { cell: cell.describe(), bound_mib, figures: &figures }));
     Ok(())
 }
 
 fn print_stale(folder: &Path) -> Result<(), String> {
-    let mut results = [wan::measured_commits(folder)?, report::measured_commits(folder)?].concat();
+    let mut results = wan::measured_commits(folder)?;
     let total = results.len();
     if total == 0 {
         return Err(format!("{} has no saved results", folder.display()));
     }
-    results.retain(|(_, commit)| !report::machine::has_library_of(folder, commit));
+    results.retain(|(_, commit)| !wan::has_library_of(folder, commit));
     for (title, commit) in &results {
         say!("{title}: measured on {commit}");
     }
@@ -145,17 +100,9 @@ fn print_stale(folder: &Path) -> Result<(), String> {
     }
 }
 
-fn print_failovers(count: usize) -> Result<(), String> {
-    for number in 1..=count {
-        let failover::FailOver { accepted_ms, delivered_ms, .. } = failover::measure()?;
-        say!("failover {number}: accepted after {accepted_ms:.0} ms, delivered after {delivered_ms:.0} ms");
-    }
-    Ok(())
-}
-
 fn print_soak(minutes: usize) -> Result<(), String> {
-    let soak::Soaked { gigabytes, kills, pauses, longest_gap_ms, memory_mib: (first, last) } =
-        soak::measure(minutes as f64)?;
+    let volume::Soaked { gigabytes, kills, pauses, longest_gap_ms, memory_mib: (first, last) } =
+        volume::measure(minutes as f64)?;
     say!(
         "{gigabytes:.0} GB in {minutes} minutes; {kills} kills and {pauses} freezes of followers; longest gap in delivery \
          {longest_gap_ms:.0} ms; total memory {first:.0} MiB in the first third, {last:.0} MiB in the last"

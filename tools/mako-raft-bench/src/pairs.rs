@@ -1,6 +1,6 @@
 //! Alternating runs of two builds, and the rule that tells a regression from noise.
 
-use crate::report::Spread;
+use crate::figures::Spread;
 
 /// A figure is slower if it is worse by more than this share.
 const TOLERANCE: f64 = 0.05;

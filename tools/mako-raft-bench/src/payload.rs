@@ -5,82 +5,17 @@
 //! ```
 //!
 //! In the filling, sequence ^ offset stands at each multiple of 4 KiB: a piece of another log, or of another place in
-//! this one, is noticed too. The length is what belongs to the sequence.
+//! this one, is noticed too.
 //!
-//! The sequence counts 1, 2, 3, ... in each partition. A new leader goes on behind what was delivered to
-//! it, so even across a fail-over a gap, a repeat or a swap can't go unseen. The stamp is the time of
-//! submission (open loop: the due time), or 0 where the log is not timed.
-
-use std::fmt;
-use std::str::FromStr;
+//! The sequence counts 1, 2, 3, ... in each partition, so a gap, a repeat or a swap is detected. The stamp is the
+//! time of submission (in an open loop, the due time), or 0 if the log is not timed.
 
 /// Sequence and stamp have to fit.
-pub const BYTES_MIN: usize = 16;
+const BYTES_MIN: usize = 16;
 /// From here on the sequence stands at the end too, so a log that was joined wrongly is noticed.
 const BYTES_WITH_TAIL: usize = 24;
 /// So far apart are the words in the filling.
 const WORD_EVERY_BYTES: usize = 4 << 10;
-/// The mix: Mako's TPC-C log, and the long tail.
-const TPCC_BYTES: usize = 286_208;
-const TAIL_BYTES: usize = 25_000_000;
-const TAIL_EVERY: u64 = 4_000;
-
-/// How long logs are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sizes {
-    /// All of this many bytes.
-    Fixed(usize),
-    /// 70 % 1 KiB, 20 % 16 KiB, 10 % 286,208 B, and every 4,000th has 25 MB.
-    Mix,
-}
-
-impl Sizes {
-    /// The length of the log with this sequence number.
-    pub fn of(self, sequence: u64) -> usize {
-        match self {
-            Sizes::Fixed(bytes) => bytes,
-            Sizes::Mix if sequence % TAIL_EVERY == TAIL_EVERY / 2 => TAIL_BYTES,
-            Sizes::Mix => match sequence % 10 {
-                9 => TPCC_BYTES,
-                3 | 6 => 16 << 10,
-                _ => 1 << 10,
-            },
-        }
-    }
-
-    /// The longest.
-    pub fn max(self) -> usize {
-        match self {
-            Sizes::Fixed(bytes) => bytes,
-            Sizes::Mix => TAIL_BYTES,
-        }
-    }
-}
-
-impl fmt::Display for Sizes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Sizes::Fixed(bytes) => write!(f, "{bytes}"),
-            Sizes::Mix => f.write_str("mix"),
-        }
-    }
-}
-
-impl FromStr for Sizes {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if text == "mix" {
-            return Ok(Sizes::Mix);
-        }
-        match text.parse() {
-            Ok(bytes) if bytes >= BYTES_MIN => Ok(Sizes::Fixed(bytes)),
-            _ => {
-                Err(format!("a log size is \"mix\" or at least {BYTES_MIN} bytes, not \"{text}\""))
-            }
-        }
-    }
-}
 
 fn word(log: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(log[at..at + 8].try_into().expect("eight bytes"))
@@ -105,11 +40,11 @@ pub fn mark(log: &mut [u8], sequence: u64, stamp: u64) {
     }
 }
 
-/// Checks a delivered log against what has to come next; its stamp. `sizes`, where it is known here, says how long it is.
+/// Checks a delivered log against what has to come next; its stamp. `length` is checked if it is known.
 ///
 /// # Errors
 /// What is wrong with it, in words.
-pub fn check(log: &[u8], expected: u64, slot: u64, sizes: Option<Sizes>) -> Result<u64, String> {
+pub fn check(log: &[u8], expected: u64, slot: u64, length: Option<usize>) -> Result<u64, String> {
     if log.len() < BYTES_MIN {
         return Err(format!("slot {slot} holds {} bytes, too few for a benchmark log", log.len()));
     }
@@ -119,7 +54,7 @@ pub fn check(log: &[u8], expected: u64, slot: u64, sizes: Option<Sizes>) -> Resu
             "expected log {expected} in slot {expected}, got log {sequence} in slot {slot}"
         ));
     }
-    if let Some(right) = sizes.map(|sizes| sizes.of(sequence)).filter(|right| *right != log.len()) {
+    if let Some(right) = length.filter(|right| *right != log.len()) {
         return Err(format!("log {sequence} has {} bytes, not {right}", log.len()));
     }
     if log.len() >= BYTES_WITH_TAIL && word(log, log.len() - 8) != sequence {
@@ -151,16 +86,13 @@ mod tests {
 
     #[test]
     fn a_length_that_is_not_the_sequence_s_and_exchanged_pieces_are_noticed() {
-        let sizes = Sizes::Fixed(20_000);
         let mut log = vec![0x5a; 20_000];
         mark(&mut log, 7, 99);
-        assert_eq!(check(&log, 7, 7, Some(sizes)), Ok(99));
-        assert!(check(&log, 7, 7, Some(Sizes::Fixed(20_001)))
-            .unwrap_err()
-            .contains("20000 bytes, not 20001"));
+        assert_eq!(check(&log, 7, 7, Some(20_000)), Ok(99));
+        assert!(check(&log, 7, 7, Some(20_001)).unwrap_err().contains("20000 bytes, not 20001"));
         let (front, back) = log.split_at_mut(8192);
         front[4096..].swap_with_slice(&mut back[..4096]);
-        assert!(check(&log, 7, 7, Some(sizes)).unwrap_err().contains("at byte 4096"));
+        assert!(check(&log, 7, 7, Some(20_000)).unwrap_err().contains("at byte 4096"));
     }
 
     #[test]
@@ -168,19 +100,7 @@ mod tests {
         for length in (16..64).chain(4_080..4_130).chain(8_180..8_220) {
             let mut log = vec![0; length];
             mark(&mut log, u64::MAX - 5, 3);
-            assert_eq!(
-                check(&log, u64::MAX - 5, u64::MAX - 5, Some(Sizes::Fixed(length))),
-                Ok(3),
-                "{length}"
-            );
+            assert_eq!(check(&log, u64::MAX - 5, u64::MAX - 5, Some(length)), Ok(3), "{length}");
         }
-    }
-
-    #[test]
-    fn sizes_are_read_as_they_are_written() {
-        for sizes in [Sizes::Fixed(16), Sizes::Fixed(286_208), Sizes::Mix] {
-            assert_eq!(sizes.to_string().parse(), Ok(sizes));
-        }
-        assert!("15".parse::<Sizes>().is_err() && "100KB".parse::<Sizes>().is_err());
     }
 }

@@ -21,7 +21,7 @@ use rustls::server::UnbufferedServerConnection;
 use rustls::unbuffered::{ConnectionState, UnbufferedStatus};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-use crate::report::Spread;
+use crate::figures::Spread;
 use crate::scratch::Scratch;
 use crate::wan::{create_certificates, PROCESSES};
 

@@ -31,8 +31,8 @@ const PIECE_BYTES: usize = 12;
 /// A sender makes fewer, since more are not worth their table. Bounds the table that a header makes us wait for.
 pub const PIECES_MAX: usize = 1_024;
 
-/// Bodies up to this size share chunks; longer ones get a buffer of their own. Measured with
-/// `benches/transport.rs`: shared chunks win at 4 KiB, but at 16 KiB they reached half of plain TCP's rate, where
+/// Bodies up to this size share chunks; longer ones get a buffer of their own. Measured on
+/// loopback: shared chunks win at 4 KiB, but at 16 KiB they reached half of plain TCP's rate, where
 /// buffers of their own keep up with it at 64 KiB.
 pub const SMALL_BODY_MAX: usize = 8 << 10;
 

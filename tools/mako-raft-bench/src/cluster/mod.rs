@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Pid;
 
-use crate::cell::{Cell, Trouble};
+use crate::cell::Cell;
 use crate::scratch::Scratch;
 
 pub use replica::ReplicaProcess;
@@ -23,17 +23,6 @@ pub const START_WITHIN: Duration = Duration::from_secs(30);
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// Between two looks at a state that is waited for.
 pub const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// With this, a slow callback makes a thousand calls a second.
-const SLOW_CALLBACK_US: u32 = 1_000;
-
-/// What became of a replica that was away.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CaughtUp {
-    /// It has all logs.
-    Whole,
-    /// The others' logs no longer reached back to what it had: it votes, and its host gets no logs.
-    AsWitness,
-}
 
 /// The replica processes: killed when dropped, whatever happened.
 pub struct Cluster {
@@ -52,10 +41,7 @@ impl Cluster {
         let scratch = Scratch::new(None)?;
         let data =
             cell.durable.as_deref().map(|directory| Scratch::new(Some(directory))).transpose()?;
-        let mut settings = Vec::new();
-        if let Some(bytes) = cell.log_memory_bytes {
-            settings.push(("log_memory_bytes", bytes.to_string()));
-        }
+        let settings = [("log_memory_bytes", cell.log_memory_bytes.to_string())];
         let file = scratch.path().join("shard.yml");
         let text = shard_file::text(cell.partitions, &settings)?;
         std::fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
@@ -83,9 +69,6 @@ impl Cluster {
         arguments.extend(["--partitions".into(), cell.partitions.to_string()]);
         if let Some(data) = &self._data {
             arguments.extend(["--data".into(), data.path().join(name).display().to_string()]);
-        }
-        if cell.trouble == Trouble::SlowCallback && name == PROCESSES[1] {
-            arguments.extend(["--slow-us".into(), SLOW_CALLBACK_US.to_string()]);
         }
         arguments
     }
@@ -120,28 +103,17 @@ impl Cluster {
     ) -> Result<(), String> {
         let deadline = Instant::now() + within;
         for &index in replicas {
-            let left = deadline.saturating_duration_since(Instant::now());
-            if self.wait_caught_up(index, logs, left)? == CaughtUp::AsWitness {
-                return Err(format!(
-                    "{} has become a witness and no longer delivers logs",
-                    self.replicas[index].name
-                ));
-            }
+            self.wait_for_replica(index, logs, deadline)?;
         }
         Ok(())
     }
 
-    /// Waits until a replica that was away has delivered `logs` in all, or gets no more of them.
-    ///
-    /// # Errors
-    /// Neither comes, or it found a log out of order.
-    pub fn wait_caught_up(
+    fn wait_for_replica(
         &mut self,
         index: usize,
         logs: u64,
-        within: Duration,
-    ) -> Result<CaughtUp, String> {
-        let deadline = Instant::now() + within;
+        deadline: Instant,
+    ) -> Result<(), String> {
         let replica = &mut self.replicas[index];
         loop {
             let state = replica.ask("state", ANSWER_WITHIN)?;
@@ -150,11 +122,14 @@ impl Cluster {
                 return Err(format!("{}: a log was out of order", replica.name));
             }
             if delivered == logs {
-                return Ok(CaughtUp::Whole);
+                return Ok(());
             }
             // A build of another commit may not say it.
             if state.find::<u8>("witness")? == Some(1) {
-                return Ok(CaughtUp::AsWitness);
+                return Err(format!(
+                    "{} has become a witness and no longer delivers logs",
+                    replica.name
+                ));
             }
             if delivered > logs || Instant::now() > deadline {
                 return Err(format!(

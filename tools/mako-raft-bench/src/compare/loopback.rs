@@ -5,10 +5,10 @@
 use std::path::{Path, PathBuf};
 
 use crate::cell::{Cell, Pace};
-use crate::figures::{text, Figures};
+use crate::figures::text;
 use crate::pairs::{Case, Figure};
-use crate::payload::Sizes;
-use crate::run;
+
+use super::run::{self, Figures};
 
 /// A figure of a cell, and whether more of it is better.
 struct Number {
@@ -19,31 +19,24 @@ struct Number {
 }
 
 const RATE: Number = Number { name: "rate", of: |f| f.logs_per_s, show: text::rate, more: true };
-const P50: Number =
-    Number { name: "p50", of: |f| f.latency.p50 as f64, show: text::time, more: false };
-const P99: Number =
-    Number { name: "p99", of: |f| f.latency.p99 as f64, show: text::time, more: false };
+const P50: Number = Number { name: "p50", of: |f| f.p50_ns, show: text::time, more: false };
+const P99: Number = Number { name: "p99", of: |f| f.p99_ns, show: text::time, more: false };
 const CPU: Number = Number {
     name: "CPU per log",
-    of: |f| f.processes.iter().map(|p| p.cores).sum::<f64>() / f.logs_per_s.max(1.0) * 1e9,
+    of: |f| f.cpu_ns_per_log,
     show: |ns| if ns < 10_000.0 { format!("{ns:.0} ns") } else { text::time(ns) },
     more: false,
 };
 
-/// The Raft log in memory is full, as in the standard suite.
-fn cells(
-    seconds: f64,
-    data: &Path,
-    preload: Option<&Path>,
-) -> Vec<(&'static str, Cell, &'static [Number])> {
-    let cell = |bytes, outstanding, partitions| Cell {
-        sizes: Sizes::Fixed(bytes),
+/// The limit on the Raft log in memory is low, so that a fast load reaches it during the warm-up and reuses memory.
+fn cells(data: &Path, preload: Option<&Path>) -> Vec<(&'static str, Cell, &'static [Number])> {
+    let cell = |log_bytes, outstanding, partitions| Cell {
+        log_bytes,
         pace: Pace::Closed { outstanding },
         partitions,
-        log_memory_bytes: Some(256 << 20),
+        log_memory_bytes: 256 << 20,
         preload: preload.map(Path::to_path_buf),
-        seconds,
-        ..Cell::default()
+        durable: None,
     };
     let durable =
         |outstanding| Cell { durable: Some(data.to_path_buf()), ..cell(100, outstanding, 1) };
@@ -73,9 +66,9 @@ pub fn cases<'a>(
             .map(|it| Figure { name: it.name, show: Box::new(it.show), is_higher_better: it.more })
             .collect(),
         measure: Box::new(move |side| {
-            let figures = run::measure(Some(programs[side]), &cell)?;
+            let figures = run::measure(programs[side], &cell, seconds)?;
             Ok(numbers.iter().map(|it| (it.of)(&figures)).collect())
         }),
     };
-    cells(seconds, data, preload).into_iter().map(case).collect()
+    cells(data, preload).into_iter().map(case).collect()
 }

@@ -1,6 +1,7 @@
 //! Compares two builds: screens every cell, and then decides on those that look slower.
 
 mod loopback;
+mod run;
 
 use std::path::PathBuf;
 

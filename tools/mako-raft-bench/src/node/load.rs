@@ -6,8 +6,8 @@ use std::thread;
 use mako_raft::helper;
 
 use crate::clock;
-use crate::figures::{latency, Summary};
-use crate::payload::{self, Sizes};
+use crate::figures::latency;
+use crate::payload;
 use crate::words::Words;
 
 use super::{say, stream::Stream};
@@ -21,26 +21,17 @@ const TIMED_SPARSELY_FROM: u64 = 256;
 const TIMED_EVERY: u64 = 7;
 
 /// What one submitter does.
-#[derive(Clone)]
+#[derive(Clone, Copy)]
 struct Plan {
-    sizes: Sizes,
-    begin_ns: u64,
+    log_bytes: usize,
     end_ns: u64,
     pace: Pace,
 }
 
 #[derive(Clone, Copy)]
 enum Pace {
-    Closed {
-        outstanding: u64,
-    },
-    Open {
-        every_ns: f64,
-    },
-    /// One at a time, and no sooner than so long behind the last.
-    Spaced {
-        every_ns: u64,
-    },
+    Closed { outstanding: u64 },
+    Open { every_ns: f64 },
 }
 
 /// `load`: starts the submitters; says `loaded` when all of their logs have been delivered here.
@@ -48,30 +39,15 @@ enum Pace {
 /// # Errors
 /// The order can't be understood.
 pub fn start(words: &Words, streams: &[Arc<Stream>]) -> Result<(), String> {
-    let big: Option<usize> = words.find("big")?;
-    let apart: Option<usize> = words.find("apart")?;
-    let counted = streams.len() - usize::from(big.is_some());
     let pace = match words.find::<f64>("rate")? {
-        Some(rate) => Pace::Open { every_ns: 1e9 * counted as f64 / rate },
+        Some(rate) => Pace::Open { every_ns: 1e9 * streams.len() as f64 / rate },
         None => Pace::Closed { outstanding: words.get("outstanding")? },
     };
-    let sizes = words.get::<String>("size")?.parse()?;
-    let plan = Plan { sizes, begin_ns: words.get("begin")?, end_ns: words.get("end")?, pace };
+    let plan = Plan { log_bytes: words.get("size")?, end_ns: words.get("end")?, pace };
     let mut submitters = Vec::new();
     for (index, stream) in streams.iter().enumerate() {
-        let (stream, mut plan) = (stream.clone(), plan.clone());
-        if let Some(bytes) = big.filter(|_| index == counted) {
-            plan.sizes = Sizes::Fixed(bytes);
-            plan.pace = match words.find::<u64>("big_every_ms")? {
-                Some(ms) => Pace::Spaced { every_ns: ms * 1_000_000 },
-                None => Pace::Closed { outstanding: 1 },
-            };
-            stream.leave_uncounted();
-        } else if apart == Some(index) {
-            stream.leave_uncounted();
-        } else {
-            stream.time_from(plan.begin_ns);
-        }
+        let stream = stream.clone();
+        stream.time_from(words.get("begin")?);
         let body = move || submit_all(&stream, &plan);
         let name = format!("submit{index}");
         submitters.push(
@@ -95,23 +71,20 @@ pub fn start(words: &Words, streams: &[Arc<Stream>]) -> Result<(), String> {
 
 fn loaded(submitted: u64, streams: &[Arc<Stream>]) -> String {
     let mut all = latency::histogram();
-    streams
-        .iter()
-        .filter(|stream| stream.is_counted())
-        .for_each(|stream| all += &*stream.latencies());
-    let Summary { count, p50, p90, p99, p999, max } = Summary::of(&all);
-    format!("loaded submitted={submitted} count={count} p50={p50} p90={p90} p99={p99} p999={p999} max={max}")
+    for stream in streams {
+        all += &*stream.latencies();
+    }
+    let [p50, p99] = [0.5, 0.99].map(|quantile| all.value_at_quantile(quantile));
+    format!("loaded submitted={submitted} p50={p50} p99={p99} max={}", all.max())
 }
 
 /// Submits until the end, waits for the rest; how many.
 fn submit_all(stream: &Stream, plan: &Plan) -> Result<u64, String> {
     let first = stream.delivered();
-    let mut submitter = Submitter::new(stream, plan.sizes);
+    let mut submitter = Submitter::new(stream, plan.log_bytes);
     match plan.pace {
-        Pace::Closed { outstanding: 0 } => {}
         Pace::Closed { outstanding } => submitter.closed(outstanding, plan.end_ns)?,
         Pace::Open { every_ns } => submitter.open(every_ns, plan.end_ns)?,
-        Pace::Spaced { every_ns } => submitter.spaced(every_ns, plan.end_ns)?,
     }
     if !stream.wait_delivered(submitter.last, clock::now_ns() + DONE_WITHIN_NS) {
         let (partition, missing) = (stream.partition(), submitter.last - stream.delivered());
@@ -123,9 +96,8 @@ fn submit_all(stream: &Stream, plan: &Plan) -> Result<u64, String> {
 }
 
 /// One submitting thread's state.
-pub(super) struct Submitter<'a> {
+struct Submitter<'a> {
     stream: &'a Stream,
-    sizes: Sizes,
     buffer: Vec<u8>,
     /// The last log's sequence number.
     last: u64,
@@ -133,28 +105,22 @@ pub(super) struct Submitter<'a> {
 
 impl<'a> Submitter<'a> {
     /// Goes on behind what was delivered here.
-    pub(super) fn new(stream: &'a Stream, sizes: Sizes) -> Self {
-        Self { stream, sizes, buffer: vec![0x5a; sizes.max()], last: stream.delivered() }
-    }
-
-    /// The last log's sequence number.
-    pub(super) fn last(&self) -> u64 {
-        self.last
+    fn new(stream: &'a Stream, log_bytes: usize) -> Self {
+        Self { stream, buffer: vec![0x5a; log_bytes], last: stream.delivered() }
     }
 
     /// Submits the next log; `stamp` is when its latency counts from, or 0.
-    pub(super) fn submit(&mut self, stamp: u64) -> Result<(), String> {
+    fn submit(&mut self, stamp: u64) -> Result<(), String> {
         let sequence = self.last + 1;
-        let log = &mut self.buffer[..self.sizes.of(sequence)];
-        payload::mark(log, sequence, stamp);
-        helper::submit(log, self.stream.partition())
+        payload::mark(&mut self.buffer, sequence, stamp);
+        helper::submit(&self.buffer, self.stream.partition())
             .map_err(|error| format!("log {sequence} was refused: {error}"))?;
         self.last = sequence;
         Ok(())
     }
 
     /// Keeps `outstanding` logs undelivered until `end_ns`.
-    pub(super) fn closed(&mut self, outstanding: u64, end_ns: u64) -> Result<(), String> {
+    fn closed(&mut self, outstanding: u64, end_ns: u64) -> Result<(), String> {
         let timed_every = if outstanding >= TIMED_SPARSELY_FROM { TIMED_EVERY } else { 1 };
         // With one outstanding that is all of it; with more the submitter sleeps until half are done.
         let left_when_woken = outstanding / 2;
@@ -185,22 +151,6 @@ impl<'a> Submitter<'a> {
             }
             clock::sleep_until(due);
             self.submit(due)?;
-        }
-        Ok(())
-    }
-
-    fn spaced(&mut self, every_ns: u64, end_ns: u64) -> Result<(), String> {
-        let mut due = clock::now_ns();
-        while due < end_ns && !self.stream.has_failed() {
-            clock::sleep_until(due);
-            self.submit(0)?;
-            if !self.stream.wait_delivered(self.last, clock::now_ns() + DONE_WITHIN_NS) {
-                return Err(format!(
-                    "partition {}: a large log was not delivered",
-                    self.stream.partition()
-                ));
-            }
-            due = clock::now_ns().max(due + every_ns);
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use mako_raft::helper::{CallbackRole, LogCallback};
 
 use crate::clock;
 use crate::figures::latency;
-use crate::payload::{self, Sizes};
+use crate::payload;
 
 /// Nobody waits.
 const NOBODY: u64 = u64::MAX;
@@ -22,10 +22,7 @@ pub struct Stream {
     partition: u32,
     /// Logs delivered: the last one's sequence number and slot. Written by the lane only.
     delivered: AtomicU64,
-    bytes: AtomicU64,
     failed: AtomicBool,
-    /// False for big logs that others are measured beside.
-    counted: AtomicBool,
     /// Of this process's logs that were stamped at or behind `latency_from`.
     latencies: Mutex<Histogram<u64>>,
     latency_from: AtomicU64,
@@ -33,7 +30,7 @@ pub struct Stream {
     wake_at: AtomicU64,
     submitter: OnceLock<Thread>,
     /// Of its logs, once an order has said so.
-    sizes: OnceLock<Sizes>,
+    length: OnceLock<usize>,
 }
 
 impl Stream {
@@ -42,14 +39,12 @@ impl Stream {
         Self {
             partition,
             delivered: AtomicU64::new(0),
-            bytes: AtomicU64::new(0),
             failed: AtomicBool::new(false),
-            counted: AtomicBool::new(true),
             latencies: Mutex::new(latency::histogram()),
             latency_from: AtomicU64::new(u64::MAX),
             wake_at: AtomicU64::new(NOBODY),
             submitter: OnceLock::new(),
-            sizes: OnceLock::new(),
+            length: OnceLock::new(),
         }
     }
 
@@ -63,29 +58,14 @@ impl Stream {
         self.delivered.load(Ordering::Acquire)
     }
 
-    /// Their bytes.
-    pub fn bytes(&self) -> u64 {
-        self.bytes.load(Ordering::Relaxed)
-    }
-
     /// A log was not the one that had to come.
     pub fn has_failed(&self) -> bool {
         self.failed.load(Ordering::Relaxed)
     }
 
-    /// Whether its logs are in the figures.
-    pub fn is_counted(&self) -> bool {
-        self.counted.load(Ordering::Relaxed)
-    }
-
-    /// Takes its logs out of the figures.
-    pub fn leave_uncounted(&self) {
-        self.counted.store(false, Ordering::Relaxed);
-    }
-
     /// From now on the length of each log is checked, too. The first order counts.
-    pub fn expect_sizes(&self, sizes: Sizes) {
-        let _ = self.sizes.set(sizes);
+    pub fn expect_length(&self, length: usize) {
+        let _ = self.length.set(length);
     }
 
     /// From submission to delivery, in nanoseconds. Whoever holds them holds up the lane.
@@ -118,7 +98,7 @@ impl Stream {
     /// Lane: the next log of the stream.
     fn take(&self, log: &[u8], slot: u64, own: bool) {
         let expected = self.delivered.load(Ordering::Relaxed) + 1;
-        match payload::check(log, expected, slot, self.sizes.get().copied()) {
+        match payload::check(log, expected, slot, self.length.get().copied()) {
             Ok(stamp) if own && stamp >= self.latency_from.load(Ordering::Relaxed) && stamp > 0 => {
                 let latency = clock::now_ns().saturating_sub(stamp);
                 self.latencies().saturating_record(latency);
@@ -130,7 +110,6 @@ impl Stream {
                 }
             }
         }
-        self.bytes.store(self.bytes.load(Ordering::Relaxed) + log.len() as u64, Ordering::Relaxed);
         self.delivered.store(expected, Ordering::Release);
         fence(Ordering::SeqCst);
         if expected >= self.wake_at.load(Ordering::Relaxed) {
@@ -142,14 +121,11 @@ impl Stream {
     }
 }
 
-/// The callback of one role. `slow` is added to each call.
-pub fn callback(stream: &Arc<Stream>, role: CallbackRole, slow: Duration) -> LogCallback {
+/// The callback of one role.
+pub fn callback(stream: &Arc<Stream>, role: CallbackRole) -> LogCallback {
     let stream = stream.clone();
     Box::new(move |call| {
         stream.take(call.log.bytes(), call.slot, role == CallbackRole::Leader);
-        if !slow.is_zero() {
-            thread::sleep(slow);
-        }
         0
     })
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::report::Spread;
+use crate::figures::Spread;
 
 use super::resources::ThreadUsage;
 use super::sample::Sample;

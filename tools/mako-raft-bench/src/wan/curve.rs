@@ -4,9 +4,8 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::report::{Line, Plot, Scale};
-
 use super::commits::{Commits, STEP_SECONDS};
+use super::plot::{Line, Plot};
 
 /// Times are in seconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -44,15 +43,12 @@ impl Curve {
                 let middle = self.start + (f64::from(number) + 0.5) * STEP_SECONDS;
                 (middle, step.map_or(f64::NAN, |ms| ms[column]))
             });
-            Line::of(name, points)
+            Line { name, points: points.collect() }
         };
         Plot {
             title,
             x: "time, s",
             y: "commit latency in each quarter second, ms",
-            x_scale: Scale::Linear,
-            x_marks: Vec::new(),
-            y_scale: Scale::Linear,
             events: self.events.clone(),
             lines: vec![line("p99", 1), line("p50", 0)],
         }
@@ -71,10 +67,7 @@ mod tests {
             commits.add(Commit { at, latency_ms });
         }
         let plot = Curve::new(&commits, &(9.75..10.5), 10.0, &[(10.0, "kill")]).plot("");
-        let text = |line: &Line| {
-            let points: Vec<_> = line.points.iter().map(|point| (point.0, point.1)).collect();
-            format!("{} {points:?}", line.name)
-        };
+        let text = |line: &Line| format!("{} {:?}", line.name, line.points);
         assert_eq!(text(&plot.lines[0]), "p99 [(-0.125, 70.0), (0.125, NaN), (0.375, 300.0)]");
         assert_eq!(text(&plot.lines[1]), "p50 [(-0.125, 52.0), (0.125, NaN), (0.375, 300.0)]");
         assert_eq!(plot.events, [(0.0, "kill".to_owned())]);

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::report::Spread;
+use crate::figures::Spread;
 
 use super::costs::ReplicaCost;
 use super::curve::Curve;

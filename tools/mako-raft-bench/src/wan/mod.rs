@@ -9,12 +9,16 @@ mod commits;
 pub mod compare;
 mod costs;
 mod curve;
+mod files;
 mod headlines;
 mod host_setup;
+mod machine;
 mod messages;
 mod metric;
 mod network;
 mod options;
+mod page;
+mod plot;
 mod process;
 mod production;
 mod recorder;
@@ -31,6 +35,7 @@ mod work_directory;
 
 use crate::arguments::Wrong;
 
+pub use machine::has_library_of;
 use metric::Run;
 pub use options::{programs, WanOptions};
 pub use report::{measured_commits, regenerate as regenerate_report};

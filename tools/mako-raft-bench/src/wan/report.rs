@@ -6,15 +6,16 @@ use std::mem;
 use std::path::Path;
 
 use crate::figures::json;
-use crate::report::{load, save, Page, Section, FOLDER};
 
 use super::cells::CELLS;
+use super::files::{load, save};
 use super::metric::Metric;
 use super::metric::Statistic::{Median, Worst};
 use super::network::HOSTS;
 use super::results::{merge, CellResult};
-use super::{costs, headlines};
+use super::{costs, headlines, page};
 
+const PLOTS: &str = "performance";
 const RESULTS: &str = "performance/wan.json";
 const ROLES: [&str; HOSTS] = ["leader", "follower 1", "follower 2"];
 
@@ -58,9 +59,9 @@ pub fn update(out: &Path, new: Option<&CellResult>) -> Result<(), String> {
     results = load(&out.join(RESULTS))?.unwrap_or_default();
     results.retain(headlines::is_shown);
     for (file, svg) in results.iter().filter_map(headlines::plot) {
-        save(&out.join(FOLDER).join(file), &svg)?;
+        save(&out.join(PLOTS).join(file), &svg)?;
     }
-    Page::load(out)?.update(Section::Wan, &(headlines::table(&results) + "\n" + &notes(&results)))
+    page::update(out, &(headlines::table(&results) + "\n" + &notes(&results)))
 }
 
 /// Every goal and cost of these cells.
@@ -150,7 +151,7 @@ mod tests {
 
     use super::super::metric::Run;
     use super::*;
-    use crate::report::FILE as PAGE;
+    use crate::wan::page::FILE as PAGE;
 
     fn result(cell: &str, rate: Option<u32>, settling: &[Option<f64>]) -> CellResult {
         let mut runs = vec![Run::default(); settling.len()];

@@ -2,9 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::report::machine;
-
 use super::cells::{Cell, Load, CELLS};
+use super::machine;
 use super::metric::{Metric, Run, Statistic};
 use super::options::WanOptions;
 

@@ -7,6 +7,7 @@ use crate::scratch::Scratch;
 
 use super::baseline;
 use super::cells::{Cell, Load, Ratio, Reference};
+use super::files;
 use super::metric::{Metric, Run};
 use super::network::Links;
 use super::options::WanOptions;
@@ -107,7 +108,7 @@ impl<'a> Runner<'a> {
 
     fn keep(&self, cell: &Cell, file: &str, text: &str) -> Result<(), String> {
         let Some(keep) = &self.options.keep else { return Ok(()) };
-        crate::report::save(&keep.join(format!("{}.{}/{file}", cell.name, self.round)), text)
+        files::save(&keep.join(format!("{}.{}/{file}", cell.name, self.round)), text)
     }
 
     fn measure(&self, cell: &Cell, baseline: Option<f64>) -> Result<Run, String> {

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::report::Spread;
+use crate::figures::Spread;
 
 use super::cells::{Cell, Scenario};
 use super::curve::Curve;

@@ -1,7 +1,7 @@
 //! Says how far a long measurement is.
 
 use std::io::{IsTerminal, Write};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// On a terminal one line that is rewritten.
 pub struct Progress {
@@ -17,11 +17,6 @@ impl Progress {
         Self { begin: Instant::now(), done: 0, total, terminal: std::io::stderr().is_terminal() }
     }
 
-    /// Since the begin.
-    pub fn took(&self) -> Duration {
-        self.begin.elapsed()
-    }
-
     /// The next step begins.
     pub fn step(&mut self, name: &str) {
         if self.terminal {
@@ -32,18 +27,5 @@ impl Progress {
             let _ = std::io::stderr().flush();
         }
         self.done += 1;
-    }
-
-    /// A line that stays.
-    pub fn say(&self, line: &str) {
-        self.clear();
-        eprintln!("{line}");
-    }
-
-    /// Leaves the terminal's line to others.
-    pub fn clear(&self) {
-        if self.terminal {
-            eprint!("\r\x1b[K");
-        }
     }
 }

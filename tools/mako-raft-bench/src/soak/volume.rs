@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use crate::cell::Cell;
 use crate::cluster::{self, own_program, Cluster};
-use crate::faults::comeback::{with_a_short_log, LOG_BYTES};
-use crate::progress::Progress;
 use crate::{clock, usage};
+
+use super::comeback::{with_a_short_log, LOG_BYTES};
+use super::progress::Progress;
 
 /// The load: 40 MB/s, 144 GB in an hour.
 const LOGS_PER_S: f64 = 610.0;

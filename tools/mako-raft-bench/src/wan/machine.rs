@@ -52,12 +52,6 @@ pub fn has_library_of(directory: &Path, commit: &str) -> bool {
     git(directory, &diff.concat()).is_some()
 }
 
-/// Runnable threads beside us in the last minute: figures taken beside other work are doubtful.
-pub fn load() -> String {
-    let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    text.split(' ').next().unwrap_or_default().to_owned()
-}
-
 /// Today, by the system's own calendar; empty where it has none.
 pub fn date() -> String {
     let output = Command::new("date").arg("+%Y-%m-%d").output().ok();
@@ -74,8 +68,9 @@ mod tests {
     fn only_a_change_to_the_library_outdates_a_commit() {
         let tree = tempfile::tempdir().unwrap();
         let [docs, source] = ["docs", "src"].map(|it| tree.path().join(it));
-        let write =
-            |directory: &Path, text| crate::report::save(&directory.join("file"), text).unwrap();
+        let write = |directory: &Path, text| {
+            crate::wan::files::save(&directory.join("file"), text).unwrap()
+        };
         write(&docs, "old");
         write(&source, "old");
         let run = |arguments| git(tree.path(), arguments).unwrap();

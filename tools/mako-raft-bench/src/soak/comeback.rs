@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use crate::cell::{Cell, Pace};
 use crate::clock;
 use crate::cluster::{self, own_program, Cluster, ReplicaProcess};
-use crate::faults::gaps::Gaps;
-use crate::payload::Sizes;
 use crate::words::Words;
+
+use super::gaps::Gaps;
 
 /// The load: 100 MB/s.
 pub const LOG_BYTES: usize = 64 << 10;
@@ -47,10 +47,12 @@ pub struct ComeBack {
 /// Logs of [`LOG_BYTES`] at a rate, and so little memory for them that they are cut within seconds.
 pub fn with_a_short_log(rate: f64) -> Cell {
     Cell {
-        sizes: Sizes::Fixed(LOG_BYTES),
+        log_bytes: LOG_BYTES,
+        partitions: 1,
         pace: Pace::Open { rate },
-        log_memory_bytes: Some(LOG_MEMORY_BYTES),
-        ..Cell::default()
+        log_memory_bytes: LOG_MEMORY_BYTES,
+        durable: None,
+        preload: None,
     }
 }
 
