@@ -14,7 +14,7 @@
 #
 # Options of --wan:
 #   --library FILE        measures this libmako_raft.so instead of building one
-#   --production          selects the cells of the production setup and their baselines: the first line below
+#   --production          selects the cells of the production setup and their baselines: up to production-failover below
 #   --runs N              the number of runs of each cell (5)
 #   --seconds N           the duration of a run (12)
 #   --rate MB_PER_S       replaces the offered rate of the cells that have one
@@ -25,10 +25,10 @@
 #   --data DIRECTORY      a directory on the disk to measure (target)
 #   --out DIRECTORY       saves the results and the tables there (docs, or target/wan with --library)
 # Cells of --wan (all by default):
-#   bare durable checkpoints bare-cpu production-cpu cold-start production production-half production-failover
-#   durable-small failover saturated-cold tls saturated-50 saturated-100 loss latency-full latency-growing
-#   latency-growing-half latency-light tls-latency near-far near-far-saturated elections-300 elections-loss tpcc-off
-#   tpcc-lz4 tpcc-zstd shared-path rate-limit reads snapshot
+#   bare bare-new durable checkpoints bare-cpu production-cpu cold-start production production-half production-second
+#   production-failover durable-small failover saturated-cold tls saturated-50 saturated-100 loss latency-full
+#   latency-growing latency-growing-half latency-light tls-latency near-far near-far-saturated elections-300
+#   elections-loss tpcc-off tpcc-lz4 tpcc-zstd shared-path rate-limit reads snapshot
 # If WAN_DRIVER is the path of a mako-raft-bench, --wan uses it instead of building one.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh

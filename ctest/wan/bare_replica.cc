@@ -2,15 +2,19 @@
 // or snapshots. The leader copies and checksums each log, encrypts and sends it to each follower,
 // and writes and syncs it. A follower receives, decrypts, checksums, writes and syncs.
 //
-//   bare_replica FILE [FOLLOWER_ADDRESS]...
+//   bare_replica overwrite|fill DIRECTORY [FOLLOWER_ADDRESS]...
 //
+// It creates the directory. `fill` fills one new file after another, as the library does until its
+// first compaction. `overwrite` reuses one file, as the library reuses its segments afterwards.
 // Without addresses it is a follower. It takes the commands of wan_replica, except `standby`.
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <openssl/evp.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 
+#include <future>
 #include <sstream>
 
 #include "failure.h"
@@ -36,6 +40,8 @@ constexpr size_t kSlotBytes = (kWireBytes + 4095) / 4096 * 4096;
 // The ring of 128 MB holds more than the outstanding logs.
 constexpr int64_t kSlots = 448;
 constexpr size_t kRingBytes = kSlots * kSlotBytes;
+// A new file has about the 64 MiB of the library's segments.
+constexpr int64_t kSlotsPerNewFile = kSlots / 2;
 // Log N travels on connection N % kConnections. One more carries the acknowledgements.
 constexpr int64_t kConnections = 12;
 constexpr uint16_t kPort = 17000;
@@ -117,18 +123,74 @@ __attribute__((target(CRC_TARGET))) void append_checksum(uint8_t* log) {
   *word = a ^ b ^ c ^ d;
 }
 
-// The latest logs in memory, and a file of the same size that is overwritten with direct I/O.
+enum class Mode { kOverwrite, kFill };
+
+// The logs on disk, written with direct I/O.
+class LogFiles {
+ public:
+  LogFiles(Mode mode, const char* directory) : mode_(mode) {
+    checked(mkdir(directory, 0700), "create the directory");
+    directory_ = checked(open(directory, O_RDONLY | O_DIRECTORY), "open the directory");
+    if (mode_ == Mode::kFill) {
+      prepare_next();
+    } else {
+      file_ = create();
+    }
+  }
+
+  // One write must not cross a multiple of this.
+  int64_t slots_per_file() const { return mode_ == Mode::kFill ? kSlotsPerNewFile : kSlots; }
+
+  // Writes and syncs the logs from `first` to before `end`.
+  void store(int64_t first, int64_t end, const uint8_t* slots) {
+    const size_t offset = first % slots_per_file() * kSlotBytes;
+    if (mode_ == Mode::kFill && offset == 0) {
+      if (file_ >= 0) close(file_);
+      file_ = next_file_.get();
+      prepare_next();
+    }
+    const size_t length = (end - first) * kSlotBytes;
+    const size_t written =
+        checked(pwrite(file_, slots, length, static_cast<off_t>(offset)), "write");
+    if (written != length) fail("the disk is full");
+    checked(fdatasync(file_), "sync");
+  }
+
+ private:
+  int create() {
+    const std::string name = std::to_string(++created_) + ".log";
+    return checked(openat(directory_, name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_DIRECT, 0600),
+                   "create a file for direct I/O");
+  }
+
+  // Like the library, this reserves the next file on another thread, so that no commit waits for
+  // it.
+  void prepare_next() {
+    next_file_ = std::async(std::launch::async, [this] {
+      const int file = create();
+      checked(fallocate(file, 0, 0, kSlotsPerNewFile * kSlotBytes), "reserve a file");
+      checked(fsync(file), "sync a new file");
+      checked(fsync(directory_), "sync the directory");
+      return file;
+    });
+  }
+
+  const Mode mode_;
+  int directory_ = -1, file_ = -1, created_ = 0;
+  std::future<int> next_file_;
+};
+
+// The latest logs in memory, and their way to the disk.
 class Ring {
  public:
-  explicit Ring(const char* path)
-      : file_(checked(open(path, O_WRONLY | O_CREAT | O_EXCL | O_DIRECT, 0600),
-                      "create the file for direct I/O")),
+  Ring(Mode mode, const char* directory)
+      : files_(mode, directory),
         bytes_(static_cast<uint8_t*>(mmap(nullptr, kRingBytes, PROT_READ | PROT_WRITE,
                                           MAP_PRIVATE | MAP_ANONYMOUS, -1, 0))) {
     if (bytes_ == MAP_FAILED) fail("cannot allocate the ring");
     madvise(bytes_, kRingBytes, MADV_HUGEPAGE);
     std::memset(bytes_, 1, kRingBytes);
-    store(0, kSlots);
+    if (mode == Mode::kOverwrite) files_.store(0, kSlots, bytes_);
   }
 
   uint8_t* slot(int64_t number) const { return bytes_ + number % kSlots * kSlotBytes; }
@@ -147,8 +209,11 @@ class Ring {
       filled(first).wait_for(first);
       const Clock::time_point start = Clock::now();
       int64_t end = first + 1;
-      while (end % kSlots != 0 && end < first + kMaxLogsPerSync && filled(end).end() > end) ++end;
-      store(first, end);
+      while (end % files_.slots_per_file() != 0 && end < first + kMaxLogsPerSync &&
+             filled(end).end() > end) {
+        ++end;
+      }
+      files_.store(first, end, slot(first));
       synced_.advance(end);
       on_synced(end);
       std::this_thread::sleep_until(start + kSyncInterval);
@@ -156,15 +221,7 @@ class Ring {
   }
 
  private:
-  void store(int64_t first, int64_t end) const {
-    const size_t length = (end - first) * kSlotBytes;
-    const size_t written =
-        checked(pwrite(file_, slot(first), length, slot(first) - bytes_), "write");
-    if (written != length) fail("the disk is full");
-    checked(fdatasync(file_), "sync");
-  }
-
-  const int file_;
+  LogFiles files_;
   uint8_t* const bytes_;
   Progress filled_[kConnections], synced_;
 };
@@ -201,8 +258,8 @@ void receive_all(int connection, void* bytes, ssize_t length) {
 // Its threads run until the process exits, so it must not be destroyed.
 class Replica {
  public:
-  Replica(const char* path, const std::vector<const char*>& followers)
-      : ring_(path), acknowledged_(followers.size()) {
+  Replica(Mode mode, const char* directory, const std::vector<const char*>& followers)
+      : ring_(mode, directory), acknowledged_(followers.size()) {
     for (size_t i = 0; i < followers.size(); ++i) replicate_to(followers[i], &acknowledged_[i]);
     if (leads()) {
       spawn("bare-log", [this] { ring_.write_forever([](int64_t) {}); });
@@ -304,8 +361,12 @@ class Replica {
 }  // namespace
 
 int main(int argc, char** argv) {
-  if (argc < 2) fail("usage: bare_replica FILE [FOLLOWER_ADDRESS]...");
-  Replica replica(argv[1], std::vector<const char*>(argv + 2, argv + argc));
+  const std::string mode = argc > 2 ? argv[1] : "";
+  if (mode != "overwrite" && mode != "fill") {
+    fail("usage: bare_replica overwrite|fill DIRECTORY [FOLLOWER_ADDRESS]...");
+  }
+  Replica replica(mode == "fill" ? Mode::kFill : Mode::kOverwrite, argv[2],
+                  std::vector<const char*>(argv + 3, argv + argc));
   for (std::string line; std::getline(std::cin, line);) replica.answer(line);
   std::_Exit(0);
 }

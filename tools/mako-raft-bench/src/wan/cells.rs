@@ -4,7 +4,7 @@ use super::metric::Metric::{self, *};
 use super::metric::{Goal, Statistic};
 use super::network::Links;
 use super::process::Tool;
-use super::shard::{Program, Setup};
+use super::shard::{Files, Program, Setup};
 
 /// What Mako submits under TPC-C, in MB/s.
 const MAKO_RATE: f64 = 240.0;
@@ -17,6 +17,8 @@ pub enum Scenario {
     Failover,
     /// From the end of the start until every replica has a snapshot and has compacted.
     Production,
+    /// From there until every replica has a second snapshot and has compacted again.
+    SecondCycle,
     /// A fixed time after the start.
     Steady,
     /// A fixed time after the first compaction.
@@ -84,7 +86,7 @@ impl Cell {
 
     /// Whether it measures the production setup, or a baseline for it.
     pub fn is_production(&self) -> bool {
-        matches!(self.setup.program, Program::Production | Program::Bare)
+        matches!(self.setup.program, Program::Production | Program::Bare(_))
     }
 
     /// A baseline that only determines the rate is not needed if the command line gives one.
@@ -131,6 +133,7 @@ const PLAIN: Setup = Setup {
     durable: false,
     environment: &[],
 };
+const HALF: Load = Load::Share { fraction: 0.5, limit: f64::INFINITY };
 const KEEPS_UP: Goal = median(OfOffered, 95.0);
 const NO_ELECTION: &[Goal] = &[worst(Elections, 0.0)];
 
@@ -207,11 +210,17 @@ const TPCC: Cell = Cell {
 const BARE: Cell = Cell {
     name: "bare",
     scenario: Scenario::Steady,
-    setup: Setup { program: Program::Bare, durable: true, ..PLAIN },
+    setup: Setup { program: Program::Bare(Files::Overwritten), durable: true, ..PLAIN },
     reference: None,
     goals: &[],
     shown: &[Throughput, LongestGap],
     ..SATURATED
+};
+
+const BARE_NEW: Cell = Cell {
+    name: "bare-new",
+    setup: Setup { program: Program::Bare(Files::New), ..BARE.setup },
+    ..BARE
 };
 
 const BARE_CPU: Cell = Cell {
@@ -219,7 +228,7 @@ const BARE_CPU: Cell = Cell {
     load: Load::MbPerS(100.0),
     goals: &[KEEPS_UP],
     shown: &[Cpu, P50, P99],
-    ..BARE
+    ..BARE_NEW
 };
 
 /// A host without snapshot callbacks gets no checkpoints.
@@ -243,7 +252,12 @@ const PRODUCTION: Cell = Cell {
 /// A baseline precedes the cells that use it, so that a round measures it only once.
 pub const CELLS: &[Cell] = &[
     BARE,
-    DURABLE,
+    BARE_NEW,
+    Cell {
+        reference: Some(Reference::Cell(BARE_NEW.name)),
+        shown: &[Throughput, OfBaseline, LongestGap],
+        ..DURABLE
+    },
     Cell {
         name: "checkpoints",
         scenario: Scenario::Compacting,
@@ -277,9 +291,18 @@ pub const CELLS: &[Cell] = &[
     PRODUCTION,
     Cell {
         name: "production-half",
-        load: Load::Share { fraction: 0.5, limit: f64::INFINITY },
+        load: HALF,
+        reference: Some(Reference::Cell(BARE_NEW.name)),
         goals: &[median(P99, 2.0 * ROUND_TRIP_MS), KEEPS_UP],
         shown: &[LongestGap, Offered, P50, P99FromSave, StartP99],
+        ..PRODUCTION
+    },
+    Cell {
+        name: "production-second",
+        scenario: Scenario::SecondCycle,
+        load: HALF,
+        goals: &[median(SecondCycleP99, 2.0 * ROUND_TRIP_MS), KEEPS_UP],
+        shown: &[FirstCycleP99, LongestGap, Offered, P50],
         ..PRODUCTION
     },
     Cell {

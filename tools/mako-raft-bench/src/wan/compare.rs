@@ -6,7 +6,6 @@ use super::cells::{Cell, Load, Scenario, CELLS};
 use super::metric::{Metric, Run};
 use super::options::{WanOptions, SECONDS};
 use super::runner::Runner;
-use super::shard::Program;
 use super::work_directory::WorkDirectory;
 use super::{network, process};
 use crate::arguments::Wrong;
@@ -30,7 +29,7 @@ fn seconds(cell: &Cell, is_short: bool) -> Option<u32> {
     if is_short {
         return SHORT_SET.iter().find(|(name, _)| *name == cell.name).map(|&(_, seconds)| seconds);
     }
-    (cell.setup.program != Program::Bare).then_some(SECONDS)
+    (!cell.setup.program.is_bare()).then_some(SECONDS)
 }
 
 pub fn names(is_short: bool) -> impl Iterator<Item = &'static str> + Clone {
@@ -77,7 +76,7 @@ pub fn case<'a>(
 fn headline(cell: &Cell) -> Metric {
     match cell.scenario {
         Scenario::Failover => Metric::FirstCommit,
-        Scenario::Production => Metric::P99,
+        Scenario::Production | Scenario::SecondCycle => Metric::P99,
         Scenario::Steady if cell.load != Load::Saturated => Metric::Cpu,
         Scenario::ColdStart
         | Scenario::Latency

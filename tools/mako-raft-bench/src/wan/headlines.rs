@@ -5,16 +5,19 @@ use super::metric::Statistic::{Median, Worst};
 use super::results::CellResult;
 
 const THROUGH_SNAPSHOT: &[Metric] = &[Offered, P50, P99, LongestGap];
+const TWO_CYCLES: &[Metric] = &[Offered, FirstCycleP99, SecondCycleP99, LongestGap];
 const AFTER_KILL: &[Metric] = &[Offered, FirstCommit, P50, P99];
 
 /// The name of a cell, its description and its figures.
-const ROWS: [(&str, &str, &[Metric]); 11] = [
+const ROWS: [(&str, &str, &[Metric]); 13] = [
     ("bare", "On disk, saturated, without the library", &[Throughput]),
+    ("bare-new", "On disk, saturated, without the library, into new files", &[Throughput]),
     ("checkpoints", "On disk, saturated, with compaction", &[Throughput]),
     ("production-cpu", "On disk, between snapshots", &[Offered, P50, P99, CpuRatio]),
     ("cold-start", "In memory, a new shard with TLS", &[Offered, P99, Settling]),
     ("production", "On disk, through a snapshot", THROUGH_SNAPSHOT),
     ("production-half", "On disk, through a snapshot, with more load", THROUGH_SNAPSHOT),
+    ("production-second", "On disk, through two snapshots", TWO_CYCLES),
     ("production-failover", "On disk, after the leader is killed", AFTER_KILL),
     ("failover", "In memory, after the leader is killed", &[Offered, FirstCommit, P99, Settling]),
     ("saturated-cold", "In memory, saturated", &[Throughput, Baseline]),

@@ -31,6 +31,8 @@ pub enum Metric {
     P99,
     /// Excludes the time before the first snapshot, which a long-running shard has only once.
     P99FromSave,
+    FirstCycleP99,
+    SecondCycleP99,
     LongestGap,
     GapRatio,
     FollowerLag,
@@ -79,6 +81,8 @@ impl Metric {
             Self::P50 => ("p50", " ms", 1, Lower),
             Self::P99 => ("p99", " ms", 0, Lower),
             Self::P99FromSave => ("p99 from the first save on", " ms", 0, Lower),
+            Self::FirstCycleP99 => ("p99 of the first cycle", " ms", 0, Lower),
+            Self::SecondCycleP99 => ("p99 of the second cycle", " ms", 0, Lower),
             Self::LongestGap => ("longest gap", " ms", 0, Lower),
             Self::GapRatio => ("gap against no checkpoints", " times", 2, Lower),
             Self::FollowerLag => ("follower lag", " MB", 0, Lower),

@@ -13,6 +13,13 @@ const START_SECONDS: f64 = 4.0;
 const AFTER_COMPACTION_SECONDS: f64 = 3.0;
 const SATURATED_TIMEOUT_SECONDS: f64 = 120.0;
 
+/// What determines the time and the disk space of a run through snapshots.
+#[derive(Clone, Copy)]
+pub struct SnapshotPlan {
+    pub mb_per_s: f64,
+    pub log_disk_mb: f64,
+}
+
 /// A run whose start is over.
 pub struct Started<'a> {
     recorder: &'a mut Recorder,
@@ -36,21 +43,10 @@ impl<'a> Started<'a> {
     }
 
     /// Runs until every replica has, by the library's own rules, stored a snapshot and compacted.
-    pub fn through_compaction(self, mb_per_s: f64, log_disk_mb: f64) -> Result<Run, String> {
-        let shard = self.recorder.shard();
-        // The first compaction follows the second checkpoint.
-        let log_mb = 2.0 * log_disk_mb.max(shard.snapshot_mb());
-        let left_mb = log_mb + shard.snapshot_mb() - self.begin.sample.committed_mb();
-        shard.check_free_space(HOSTS as f64 * left_mb)?;
-        if self.begin.sample.has_begun_save() {
-            return Err(
-                "a snapshot began during the start, which is not measured; lower the rate".into()
-            );
-        }
-
-        let (timeout, begin) = (60.0 + 2.0 * log_mb / mb_per_s, self.begin.sample.at);
+    pub fn through_compaction(mut self, plan: SnapshotPlan) -> Result<Run, String> {
+        let (timeout, begin) = (self.check_plan(plan, 1)?, self.begin.sample.at);
         let [mut before_save, mut before_saved, mut before_fetched] = [begin; 3];
-        await_compaction(self.recorder, &self.origin, timeout, |sample| {
+        await_compaction(self.recorder, &self.origin, 1, timeout, |sample| {
             let stored = sample.replicas.iter().filter(|it| it.events.snapshots > 0).count();
             if !sample.has_begun_save() {
                 before_save = sample.at;
@@ -75,12 +71,52 @@ impl<'a> Started<'a> {
         Ok(run)
     }
 
+    /// Continues after the first cycle through a second, which reuses the compacted segments. All figures but
+    /// the p99 of the first cycle cover only the second. `load` is the leader's command for the same load.
+    pub fn through_second_cycle(mut self, plan: SnapshotPlan, load: &str) -> Result<Run, String> {
+        let (timeout, begin) = (self.check_plan(plan, 2)?, self.begin.sample.at);
+        await_compaction(self.recorder, &self.origin, 1, timeout, |_| ())?;
+        let first_compaction = self.recorder.latest().at;
+        // Latency counts from when a log was due, so a backlog would carry over into the second cycle.
+        self.recorder.shard().ask(0, load)?;
+        let boundary = self.recorder.run_for(AFTER_COMPACTION_SECONDS)?.at;
+        let second = self.recorder.reading();
+        await_compaction(self.recorder, &second.sample, 2, timeout, |_| ())?;
+        let events = [
+            (first_compaction, "first compaction"),
+            (self.recorder.latest().at, "second compaction"),
+        ];
+        let end = self.recorder.run_for(AFTER_COMPACTION_SECONDS)?.at;
+        let mut run = self.figures_since(&second)?;
+        let commits = self.recorder.commits();
+        run.set(Metric::FirstCycleP99, commits.latency_ms(&(begin..boundary), 99));
+        run.set(Metric::SecondCycleP99, commits.latency_ms(&(boundary..end), 99));
+        run.set_curve(Curve::new(commits, &(begin..end), self.origin.at, &events));
+        Ok(run)
+    }
+
+    /// Checks that the run can be measured and fits on the disk. Returns the timeout of a cycle in seconds.
+    fn check_plan(&mut self, plan: SnapshotPlan, snapshots: u32) -> Result<f64, String> {
+        let shard = self.recorder.shard();
+        // The first compaction follows the second checkpoint. The second snapshot begins at the third
+        // checkpoint and can take until the fourth, so the Raft log then spans three intervals.
+        let interval_mb = plan.log_disk_mb.max(shard.snapshot_mb());
+        let peak_mb = interval_mb + f64::from(snapshots) * (interval_mb + shard.snapshot_mb());
+        shard.check_free_space(HOSTS as f64 * (peak_mb - self.begin.sample.committed_mb()))?;
+        if self.begin.sample.has_begun_save() {
+            return Err(
+                "a snapshot began during the start, which is not measured; lower the rate".into()
+            );
+        }
+        Ok(60.0 + 4.0 * interval_mb / plan.mb_per_s)
+    }
+
     /// Measures from the first compaction on, when segments are reused, through at least one more.
     pub fn compacting(self, seconds: f64) -> Result<Run, String> {
-        await_compaction(self.recorder, &self.begin.sample, SATURATED_TIMEOUT_SECONDS, |_| ())?;
+        await_compaction(self.recorder, &self.begin.sample, 1, SATURATED_TIMEOUT_SECONDS, |_| ())?;
         let compacted = self.recorder.reading();
         self.recorder.run_for(seconds)?;
-        await_compaction(self.recorder, &compacted.sample, SATURATED_TIMEOUT_SECONDS, |_| ())?;
+        await_compaction(self.recorder, &compacted.sample, 1, SATURATED_TIMEOUT_SECONDS, |_| ())?;
         let mut run = self.figures_since(&compacted)?;
         // A longer period has a longer gap, so this is the period of `steady` if that has a compaction.
         let begin = self.begin.sample.at;
@@ -103,19 +139,20 @@ impl<'a> Started<'a> {
     }
 }
 
-/// Fails unless every replica compacts after `earlier`. `observe` sees each sample.
+/// Fails unless every replica compacts after `earlier`, and has stored `snapshots` in all. `observe` sees each sample.
 fn await_compaction(
     recorder: &mut Recorder,
     earlier: &Sample,
+    snapshots: u32,
     timeout_seconds: f64,
     mut observe: impl FnMut(&Sample),
 ) -> Result<(), String> {
     recorder.run_until(timeout_seconds, |now| {
         observe(now.latest());
-        Ok(now.latest().not_compacted_since(earlier).is_none())
+        Ok(now.latest().not_compacted_since(earlier, snapshots).is_none())
     })?;
     let latest = recorder.latest();
-    match latest.not_compacted_since(earlier) {
+    match latest.not_compacted_since(earlier, snapshots) {
         None => Ok(()),
         Some(_) if latest.has_step_down() => {
             Err("the leader stepped down before a compaction".into())

@@ -60,10 +60,10 @@ impl Sample {
         self.replicas.iter().any(|replica| replica.events.saves_begun > 0)
     }
 
-    /// A process that has no snapshot, or has not compacted its Raft log since `earlier`.
-    pub fn not_compacted_since(&self, earlier: &Sample) -> Option<&'static str> {
+    /// A process that has stored fewer than `snapshots`, or has not compacted its Raft log since `earlier`.
+    pub fn not_compacted_since(&self, earlier: &Sample, snapshots: u32) -> Option<&'static str> {
         let (replica, _) = self.replicas.iter().zip(&earlier.replicas).find(|(now, then)| {
-            now.events.snapshots == 0 || now.events.compactions == then.events.compactions
+            now.events.snapshots < snapshots || now.events.compactions == then.events.compactions
         })?;
         Some(PROCESSES[replica.host])
     }
@@ -124,10 +124,12 @@ mod tests {
             }
             sample
         };
-        let missing = |counts| with(counts).not_compacted_since(&with([(0, 0), (0, 0), (1, 1)]));
+        let earlier = with([(0, 0), (0, 0), (1, 1)]);
+        let missing = |counts| with(counts).not_compacted_since(&earlier, 1);
         assert_eq!(missing([(1, 1), (0, 1), (1, 2)]), Some("p1"));
         assert_eq!(missing([(1, 1), (1, 1), (2, 1)]), Some("p2"));
         assert_eq!(missing([(1, 1), (1, 1), (1, 2)]), None);
+        assert_eq!(with([(2, 1), (1, 1), (2, 2)]).not_compacted_since(&earlier, 2), Some("p1"));
     }
 
     #[test]

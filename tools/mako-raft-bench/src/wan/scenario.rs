@@ -8,7 +8,7 @@ use super::cells::{Cell, Scenario};
 use super::curve::Curve;
 use super::metric::{Metric, Run};
 use super::network::{HOSTS, LAST_HOST};
-use super::production::Started;
+use super::production::{SnapshotPlan, Started};
 use super::recorder::Recorder;
 use super::sample::Sample;
 
@@ -70,9 +70,12 @@ impl Trial<'_> {
             }
             Scenario::Failover => self.failover(&start),
             Scenario::Production => {
-                let rate = self.parameters.rate.expect("the cell has a rate");
-                let log_disk_mb = setting_mb("MAKO_RAFT_LOG_DISK_BYTES", "4 GiB")?;
-                Started::wait(self.recorder)?.through_compaction(rate, log_disk_mb)
+                let plan = self.snapshot_plan()?;
+                Started::wait(self.recorder)?.through_compaction(plan)
+            }
+            Scenario::SecondCycle => {
+                let plan = self.snapshot_plan()?;
+                Started::wait(self.recorder)?.through_second_cycle(plan, &load)
             }
             Scenario::Steady => Started::wait(self.recorder)?.steady(seconds),
             Scenario::Compacting => Started::wait(self.recorder)?.compacting(seconds),
@@ -129,6 +132,13 @@ impl Trial<'_> {
             run.add_problem("a follower lost its database or needed a snapshot");
         }
         Ok(())
+    }
+
+    fn snapshot_plan(&self) -> Result<SnapshotPlan, String> {
+        Ok(SnapshotPlan {
+            mb_per_s: self.parameters.rate.expect("the cell has a rate"),
+            log_disk_mb: setting_mb("MAKO_RAFT_LOG_DISK_BYTES", "4 GiB")?,
+        })
     }
 
     fn load_command(&self, verb: &str) -> String {

@@ -34,7 +34,22 @@ pub enum Program {
     /// A host that declares live scans and read-only logs, and spends almost no CPU time itself.
     Production,
     /// The baseline without the library. It always encrypts and syncs.
-    Bare,
+    Bare(Files),
+}
+
+impl Program {
+    pub fn is_bare(self) -> bool {
+        matches!(self, Self::Bare(_))
+    }
+}
+
+/// How the baseline uses the disk.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Files {
+    /// Like the library until its first compaction.
+    New,
+    /// Like the library when it reuses compacted segments.
+    Overwritten,
 }
 
 /// How the replicas are started.
@@ -103,7 +118,7 @@ impl Shard {
         let path = self.file(host, "log");
         let log = File::options().create(true).append(true).open(&path);
         let mut command = match self.setup.program {
-            Program::Bare => self.bare_command(host),
+            Program::Bare(files) => self.bare_command(host, files),
             Program::WithReader if host == LAST_HOST => self.library_command(host, "wan_reader"),
             _ => self.library_command(host, "wan_replica"),
         };
@@ -116,9 +131,13 @@ impl Shard {
         self.directory.join(format!("{}.{extension}", PROCESSES[host]))
     }
 
-    fn bare_command(&self, host: usize) -> Command {
+    fn bare_command(&self, host: usize, files: Files) -> Command {
+        let mode = match files {
+            Files::New => "fill",
+            Files::Overwritten => "overwrite",
+        };
         let mut command = self.network.command(host, self.programs.join("bare_replica"));
-        command.arg(self.file(host, "data"));
+        command.arg(mode).arg(self.file(host, "data"));
         if host == 0 {
             command.args((1..HOSTS).map(|follower| address(follower).to_string()));
         }
@@ -206,7 +225,7 @@ impl Shard {
 
     /// The replica's `/status`, or null if it has no such page.
     pub fn status(&self, host: usize) -> Result<Value, String> {
-        if self.setup.program == Program::Bare {
+        if self.setup.program.is_bare() {
             return Ok(Value::Null);
         }
         let fetch = || -> io::Result<Value> {
