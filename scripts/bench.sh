@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Measures the library on this machine. tools/mako-raft-bench/README.md describes the methods.
 #
+#   scripts/bench.sh --small [OPTION]...    compares small durable writes with a baseline and with etcd (options of
+#                                           scripts/bench_etcd.sh)
 #   scripts/bench.sh --report               regenerates the page, and prints the goals and all cells between regions
 #   scripts/bench.sh --stale                lists the saved results that predate a change to the library
 #   scripts/bench.sh --tls                  compares the library's TLS record layer with that of rustls
@@ -33,6 +35,8 @@
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
+# Before the change of directory, because its options name files.
+if [ "${1-}" = --small ]; then exec "$root_dir/scripts/bench_etcd.sh" "${@:2}"; fi
 cd "$root_dir"
 export PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
 target=${CARGO_TARGET_DIR:-$root_dir/target}

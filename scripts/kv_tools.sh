@@ -23,8 +23,8 @@ need_kv_tools() {
     { echo "Can't install redis-py $redis_py into $modules." >&2; exit 1; }
 }
 
-# need_etcd_tools: etcd and both load generators, for the benchmark and its test.
+# need_etcd_tools: etcd and its load generator, for the benchmark and its test.
 need_etcd_tools() {
-  need_tools python3 redis-benchmark=redis-tools h2load=nghttp2-client
+  need_tools h2load=nghttp2-client
   need_unpacked etcd etcd-server
 }

@@ -74,13 +74,17 @@ def test_a_failed_start_script_leaves_no_replica(script, port):
 
 
 def test_the_benchmark_beside_etcd_counts_its_writes(directory, program, monkeypatch):
-    for name in "etcd", "h2load", "redis-benchmark":
+    for name in "etcd", "h2load":
         program(name)
     # An election on a busy machine would interrupt the load.
     monkeypatch.setenv("MAKO_RAFT_ELECTION_MS", "10000")
     monkeypatch.setenv("ETCD_ELECTION_TIMEOUT", "3000")
-    command = [SCRIPTS / "bench_etcd.sh", "--runs", 1, "--seconds", 0.2, "--directory", directory]
-    output = run(*command, "--server", program("KV_SERVER"), "--mako-raft", program("KV_MAKO_RAFT"))
-    assert len(re.findall(r"\| [\d,]+ \| [\d,]+ \| [\d.]+ \|", output)) == 3, output
-    assert len(re.findall(r"\| [\d.]+ us \| [\d.]+ us \|", output)) == 3, output
+    command = [SCRIPTS / "bench_etcd.sh", "--runs", 1, "--seconds", 0.5, "--directory", directory]
+    server = program("KV_SERVER")
+    command += ["--server", server, "--other-server", server, "--threads"]
+    output = run(*command, "--mako-raft", program("KV_MAKO_RAFT"), timeout=200)
+    assert re.findall(r"\| (\d+) outstanding", output) == ["1", "64", "512"], output
+    rows = re.findall(r"^\| ([a-z_ ]+) \| [\d,.]+ \|.*\) \|$", output, re.MULTILINE)
+    assert rows == ["baseline", "kv_server", "other kv_server", "etcd"] * 3, output
+    assert output.count("kv_server / other kv_server: rate") == 3, output
     assert list(directory.iterdir()) == []

@@ -1,197 +1,188 @@
-"""Compares the durable writes per second of kv_server and etcd, with three replicas each.
+"""Compares the durable writes of kv_server with those of a bare baseline and of etcd.
 
-Both run with their default settings, one at a time, and the load goes to the leader. h2load calls
-etcd's gRPC interface and always writes the same key, which keeps etcd's index small.
-redis-benchmark writes a new key each time, so that the writes can be counted afterwards.
+All systems start once and then take turns, so that the machine's drift affects them alike. The load
+goes to the leader. A figure is the median of the runs, and a ratio is the median of their ratios.
 """
 
 from __future__ import annotations
 
 import argparse
-import json
 import math
 import os
-import re
-import statistics
 import sys
 import tempfile
 from collections import defaultdict
-from contextlib import ExitStack, closing
+from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
-from http.client import HTTPConnection
 from pathlib import Path
-from typing import Any
+from statistics import median
 
-from fixture.processes import TIMEOUT, Process, private_host, run, wait_for
-from fixture.shard import Shard
+from fixture.processes import run
+from systems import Baseline, Etcd, KvServer, Load, System, Writes
 
-# redis-benchmark replaces each half with twelve random digits.
-KEY = "__rand_int__" * 2
-VALUE = "v" * 100
-
-
-@dataclass(frozen=True)
-class Load:
-    name: str
-    connections: int
-    depth: int
+BASELINE, SERVER, OTHER_SERVER = "baseline", "kv_server", "other kv_server"
+LOADS = [Load(1, 1), Load(64, 1), Load(4, 128)]
+# The heaviest load fills the table, and takes the Raft log past its first segment, which is slower.
+WARMUP_SECONDS = 2.0
 
 
 @dataclass(frozen=True)
-class Result:
-    rate: float
-    leader_us_per_write: float
+class Turn:
+    """One load on one system. CPU times are in microseconds per write."""
+
+    writes: Writes
+    leader_cpu: float
+    all_cpu: float
+    leader_threads: dict[str, float]
 
 
-LOADS = [
-    Load("1 client", 1, 1),
-    Load("64 clients", 64, 1),
-    Load("512 requests on 4 connections", 4, 128),
-]
+def measure(system: System, load: Load, seconds: float) -> Turn:
+    leader = system.leader()
+    before = {host: process.cpu_seconds() for host, process in system.processes.items()}
+    threads_before = system.processes[leader].cpu_seconds_by_thread()
+    try:
+        writes = system.write(leader, load, seconds)
+    finally:
+        # A replica that has ended explains a failed load, and would flatter a successful one.
+        for process in system.processes.values():
+            process.check_running()
+    if writes.count == 0 or writes.per_second == 0:
+        raise RuntimeError(f"no write was answered within {seconds} s; raise --seconds")
+    scale = 1e6 / writes.count
+    cpu = {
+        host: scale * (process.cpu_seconds() - before[host])
+        for host, process in system.processes.items()
+    }
+    threads = {
+        name: scale * (used - threads_before.get(name, 0))
+        for name, used in system.processes[leader].cpu_seconds_by_thread().items()
+    }
+    return Turn(writes, cpu[leader], sum(cpu.values()), threads)
 
 
-class Etcd:
-    name = "etcd"
-    _CLIENT_PORT, _PEER_PORT = 12379, 12380
+def figure(values: Sequence[float | None]) -> str:
+    known = [value for value in values if value is not None]
+    if not known:
+        return "-"
+    middle = median(known)
+    return f"{middle:,.0f}" if middle >= 100 else f"{middle:.3g}"
 
-    def __init__(self, options: argparse.Namespace, directory: Path, cleanup: ExitStack) -> None:
-        hosts = [private_host() for _ in range(3)]
-        peers = {host: f"http://{host}:{self._PEER_PORT}" for host in hosts}
-        processes = {}
-        for host, peer in peers.items():
-            url = f"http://{host}:{self._CLIENT_PORT}"
-            process = processes[host] = Process(
-                options.etcd,
-                f"--name={host}",
-                f"--data-dir={directory / host}",
-                f"--listen-client-urls={url}",
-                f"--advertise-client-urls={url}",
-                f"--listen-peer-urls={peer}",
-                f"--initial-advertise-peer-urls={peer}",
-                "--initial-cluster=" + ",".join(map("=".join, peers.items())),
-                log=directory / f"etcd-{host}.log",
-            )
-            cleanup.callback(process.stop)
-            cleanup.callback(process.check_running)
-        self._leader = wait_for("etcd's leader", lambda: next(filter(self._leads, peers), None))
-        self.leader_process = processes[self._leader]
-        # A PutRequest has the key in field 1 and the value in field 2. gRPC adds a header.
-        put = b"\x0a%c%b\x12%c%b" % (len(KEY), KEY.encode(), len(VALUE), VALUE.encode())
-        self._request = directory / "request"
-        self._request.write_bytes(b"\0" + len(put).to_bytes(4, "big") + put)
 
-    def write(self, load: Load, count: int, timeout: float) -> float:
-        output = run(
-            *("h2load", "-n", count, "-c", load.connections, "-m", load.depth, "-d", self._request),
-            *("-H", "content-type: application/grpc", "-H", "te: trailers"),
-            f"http://{self._leader}:{self._CLIENT_PORT}/etcdserverpb.KV/Put",
-            timeout=timeout,
+def ratios(turns: Sequence[Turn], references: Sequence[Turn]) -> list[str]:
+    """Of the rate and of the leader's CPU time, each with its range."""
+    pairs = list(zip(turns, references, strict=True))
+    rates = [turn.writes.per_second / other.writes.per_second for turn, other in pairs]
+    costs = [turn.leader_cpu / other.leader_cpu for turn, other in pairs]
+    return [f"{median(each):.2f} ({min(each):.2f} to {max(each):.2f})" for each in (rates, costs)]
+
+
+def print_row(*cells: str) -> None:
+    print("|", " | ".join(cells), "|")
+
+
+def report(load: Load, results: dict[str, list[Turn]]) -> None:
+    columns = ["writes/s", "p50, us", "p99, us", "leader CPU, us", "all CPU, us"]
+    columns += ["rate / baseline", "leader CPU / baseline"]
+    print()
+    print_row(f"{load.outstanding} outstanding", *columns)
+    print("|---" * (len(columns) + 1) + "|")
+    for name, turns in results.items():
+        print_row(
+            name,
+            figure([turn.writes.per_second for turn in turns]),
+            figure([turn.writes.p50_us for turn in turns]),
+            figure([turn.writes.p99_us for turn in turns]),
+            figure([turn.leader_cpu for turn in turns]),
+            figure([turn.all_cpu for turn in turns]),
+            *ratios(turns, results[BASELINE]),
         )
-        return float(re.findall(r"([\d.]+) req/s", output)[0])
-
-    def count_writes(self) -> int:
-        return int(self._status(self._leader)["header"]["revision"]) - 1
-
-    def _leads(self, host: str) -> bool:
-        status = self._status(host)
-        return "leader" in status and status["leader"] == status["header"]["member_id"]
-
-    def _status(self, host: str) -> Any:
-        with closing(HTTPConnection(host, self._CLIENT_PORT, timeout=TIMEOUT)) as connection:
-            connection.request("POST", "/v3/maintenance/status", "{}")
-            return json.load(connection.getresponse())
+    if OTHER_SERVER in results:
+        rate, cost = ratios(results[SERVER], results[OTHER_SERVER])
+        print(f"\n{SERVER} / {OTHER_SERVER}: rate {rate}, leader CPU {cost}")
 
 
-class KvServer:
-    name = "kv_server"
-
-    def __init__(self, options: argparse.Namespace, directory: Path, cleanup: ExitStack) -> None:
-        shard = Shard(directory, [options.server], options.mako_raft, {})
-        cleanup.callback(shard.close)
-        shard.start()
-        self._leader = shard.leader()
-        self.leader_process = self._leader.process
-        self._runs = 0
-
-    def write(self, load: Load, count: int, timeout: float) -> float:
-        # Two runs can have the same seed, so each has its own prefix.
-        self._runs += 1
-        output = run(
-            *("redis-benchmark", "-h", self._leader.host, "-p", self._leader.port, "-q"),
-            *("-n", count, "-c", load.connections, "-P", load.depth, "-r", 2**31 - 1),
-            *("SET", f"{self._runs}{KEY}", VALUE),
-            timeout=timeout,
-        )
-        return float(re.findall(r"([\d.]+) requests per second", output)[0])
-
-    def count_writes(self) -> int:
-        with closing(self._leader.connect()) as client:
-            return len(client.scan("COUNT", 100))
+def report_threads(results: dict[str, list[Turn]]) -> None:
+    print("\nThe leader's threads, in us per write:")
+    for name, turns in results.items():
+        parts = []
+        for thread in sorted(turns[0].leader_threads):
+            cpu = median(turn.leader_threads.get(thread, 0) for turn in turns)
+            if cpu >= 0.05:
+                parts.append(f"{thread} {cpu:.1f}")
+        print(f"- {name}:", ", ".join(parts))
 
 
-def measure(kind: type[Etcd | KvServer], options: argparse.Namespace) -> dict[Load, Result]:
-    """Runs all loads on a new cluster. A warm-up tells how many writes fill the time."""
-    results = {}
-    with tempfile.TemporaryDirectory(dir=options.directory) as directory, ExitStack() as cleanup:
-        system = kind(options, Path(directory).resolve(), cleanup)
-        written = 0
-        for load in LOADS:
-            window = load.connections * load.depth
-            rate = 1000.0
-            for seconds in options.seconds / 10, options.seconds / 4, options.seconds:
-                count = math.ceil(rate * seconds / window) * window
-                cpu_before = system.leader_process.cpu_seconds()
-                rate = system.write(load, count, TIMEOUT + 20 * seconds)
-                cpu = system.leader_process.cpu_seconds() - cpu_before
-                results[load] = Result(rate, cpu * 1e6 / count)
-                written += count
-        if (stored := system.count_writes()) != written:
-            raise RuntimeError(f"{kind.name} has stored {stored} writes instead of {written}")
-    return results
+def start_systems(options: argparse.Namespace, cleanup: ExitStack) -> dict[str, System]:
+    def new_directory(parent: Path | None = options.directory) -> Path:
+        return Path(cleanup.enter_context(tempfile.TemporaryDirectory(dir=parent))).resolve()
+
+    programs = new_directory(None)
+    for name in "bare_kv", "load":
+        source = Path(__file__).with_name(f"{name}.cc")
+        run(os.environ.get("CXX", "c++"), "-std=c++17", "-O2", "-o", programs / name, source)
+    mode = "cached" if options.cached else "direct"
+    systems: dict[str, System] = {BASELINE: Baseline(mode, programs, new_directory(), cleanup)}
+    for name, server in (SERVER, options.server), (OTHER_SERVER, options.other_server):
+        if server:
+            systems[name] = KvServer(server, programs, new_directory(), cleanup)
+    if not options.no_etcd:
+        print(run(options.etcd, "--version").splitlines()[0])
+        systems["etcd"] = Etcd(options.etcd, new_directory(), cleanup)
+    return systems
+
+
+def executable(text: str) -> Path:
+    if not os.path.isfile(text) or not os.access(text, os.X_OK):
+        raise argparse.ArgumentTypeError(f"cannot execute {text}")
+    return Path(text).resolve()
 
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="bench_etcd.sh", description=__doc__)
-    parser.add_argument("--server", type=Path, required=True)
-    parser.add_argument("--mako-raft", type=Path, required=True)
+    parser.add_argument("--server", type=executable, required=True)
+    parser.add_argument("--other-server", type=executable)
+    parser.add_argument("--mako-raft", help="accepted for earlier scripts, and without effect")
     parser.add_argument("--etcd", default="etcd")
+    parser.add_argument("--no-etcd", action="store_true")
     parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=3)
+    choices = [load.outstanding for load in LOADS]
+    parser.add_argument("--outstanding", type=int, choices=choices, action="append")
     parser.add_argument("--directory", type=Path, default="/var/tmp")
+    parser.add_argument("--cached", action="store_true")
+    parser.add_argument("--threads", action="store_true")
     options = parser.parse_args()
     if options.runs < 1 or not 0 < options.seconds < math.inf:
         parser.error("--runs and --seconds must be positive")
-    for program in options.server, options.mako_raft:
-        if not os.access(program, os.X_OK):
-            parser.error(f"cannot execute {program}")
-    options.server, options.mako_raft = options.server.resolve(), options.mako_raft.resolve()
     return options
 
 
 def main() -> None:
     options = parse_options()
-    version = run(options.etcd, "--version").splitlines()[0]
     file_system = run("stat", "--file-system", "--format=%T", options.directory).strip()
-    print(f"{version}; {len(os.sched_getaffinity(0))} cores; {file_system} in {options.directory}")
+    cores, busy = len(os.sched_getaffinity(0)), os.getloadavg()[0]
+    print(f"{cores} cores, load average {busy:.1f}; {file_system} in {options.directory}")
     if file_system == "tmpfs":
         print("Warning: nothing on tmpfs is durable. Choose a disk with --directory.")
-    kinds: list[type[Etcd | KvServer]] = [Etcd, KvServer]
-    rates, costs = defaultdict(list), defaultdict(list)
-    for number in range(1, options.runs + 1):
-        for kind in kinds if number % 2 else reversed(kinds):
-            for load, result in measure(kind, options).items():
-                rates[kind, load].append(result.rate)
-                costs[kind, load].append(result.leader_us_per_write)
-                print(f"run {number}, {kind.name}, {load.name}: {result.rate:,.0f}/s", flush=True)
-    print(f"\n| durable writes/s, median of {options.runs} | etcd | kv_server | ratio |")
-    print("|---|---|---|---|")
-    for load in LOADS:
-        theirs, ours = (statistics.median(rates[kind, load]) for kind in kinds)
-        print(f"| {load.name} | {theirs:,.0f} | {ours:,.0f} | {ours / theirs:.1f} |")
-    print("\n| the leader's CPU time per write | etcd | kv_server |\n|---|---|---|")
-    for load in LOADS:
-        theirs, ours = (statistics.median(costs[kind, load]) for kind in kinds)
-        print(f"| {load.name} | {theirs:.1f} us | {ours:.1f} us |")
+        # Before Linux 6.6, tmpfs refuses direct I/O.
+        options.cached = True
+    with ExitStack() as cleanup:
+        systems = start_systems(options, cleanup)
+        for system in systems.values():
+            system.write(system.leader(), LOADS[-1], min(WARMUP_SECONDS, 2 * options.seconds))
+        print(f"Medians of {options.runs} runs of {options.seconds:g} s. CPU times are per write.")
+        for load in LOADS:
+            if options.outstanding and load.outstanding not in options.outstanding:
+                continue
+            results = defaultdict(list)
+            for number in range(options.runs):
+                for name in reversed(systems) if number % 2 else systems:
+                    results[name].append(measure(systems[name], load, options.seconds))
+            report(load, results)
+            if options.threads:
+                report_threads(results)
+            sys.stdout.flush()
 
 
 if __name__ == "__main__":
