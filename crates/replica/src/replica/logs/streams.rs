@@ -77,6 +77,8 @@ pub struct Streams {
     unshared_bytes: usize,
     /// The log began behind logs that were not delivered here.
     has_gap: bool,
+    /// The host has reported a slot of its own files at some time.
+    has_host_files: bool,
     /// The host has been given a log of another incarnation, or a snapshot.
     has_foreign_data: bool,
     /// The highest entry that any apply worker has completed since the last load.
@@ -100,6 +102,7 @@ impl Streams {
             held_bytes: 0,
             unshared_bytes: 0,
             has_gap: false,
+            has_host_files: false,
             has_foreign_data: false,
             completed: LogIndex(0),
             own_deliveries: 0,
@@ -124,7 +127,7 @@ impl Streams {
 
     /// No log is on its way to the host.
     pub fn is_idle(&self) -> bool {
-        self.streams.values().all(|stream| stream.held.is_empty())
+        self.held_bytes == 0
     }
 
     /// No long log has begun that is not whole yet.
@@ -159,7 +162,13 @@ impl Streams {
 
     /// Files of the host's own have the logs of `partition` through `slot`.
     pub fn host_has(&mut self, partition: PartitionId, slot: Slot) {
+        self.has_host_files |= slot > Slot(0);
         self.streams.get_mut(&partition).into_iter().for_each(|stream| stream.host_has = slot);
+    }
+
+    /// The host's own files hold logs after the last applied entry.
+    pub fn is_host_ahead(&self) -> bool {
+        self.has_host_files && self.host_is_ahead().any(|is_ahead| is_ahead)
     }
 
     /// For each of the host's partitions, whether its own files hold logs after the last applied entry.
@@ -378,6 +387,9 @@ impl Streams {
 
     /// The host has seen no log of a later entry, as far as the apply workers have reported.
     pub fn reached_index(&self) -> LogIndex {
+        if self.is_idle() {
+            return self.completed;
+        }
         self.streams.values().filter_map(|stream| Some(stream.held.front()?.index)).fold(self.completed, Ord::max)
     }
 

@@ -102,6 +102,8 @@ pub struct Node {
     /// A commit index that no write has carried to the disk yet. Nothing is acknowledged by it, so it goes
     /// with the next entries, or with the next tick.
     unwritten_commit: Option<HardState>,
+    /// The [`voters_checksum`] of the current voters, which each tick asks for several times.
+    voters: u32,
     /// The [`voters_checksum`] that the commit index on disk leads to, and the write that synced it.
     written_voters: (u32, u64),
     /// The commit index of the last [`Node::sync_commit`], and its write.
@@ -179,6 +181,7 @@ impl Node {
         let members = Members::new(&lineage);
         Ok(Self {
             passed: (raw.raft.soft_state(), raw.raft.hard_state()),
+            voters: voters_checksum(raw.store().conf_state()),
             written_voters: (voters_checksum(raw.store().conf_state()), 0),
             raw,
             lineage,
@@ -613,6 +616,7 @@ impl Node {
             .raw
             .apply_conf_change(&change)
             .map_err(|e| format!("entry {}: applying a membership change: {e}", entry.index))?;
+        self.voters = voters_checksum(&conf_state);
         self.raw.mut_store().set_conf_state(conf_state);
         if self.is_leader() && self.progress(self.id).is_none() {
             // raft-rs leaves it a leader, and then looks in vain for its progress once its next entry is written.
@@ -676,6 +680,7 @@ impl Node {
         if !ready.snapshot().is_empty() {
             let start = LogStart::decode(ready.snapshot().data.clone()).expect("judged before raft-rs got it");
             self.raw.mut_store().begin_at(start.index.0, start.term.0, start.configuration.clone());
+            self.voters = voters_checksum(self.log().conf_state());
             self.begin_at(&start);
             self.starting = Some((number, start.index));
             hard_state.get_or_insert_with(|| self.log().hard_state().clone());
@@ -773,7 +778,8 @@ impl Node {
 
     /// Identifies the current voters.
     pub fn voters_checksum(&self) -> u32 {
-        voters_checksum(self.log().conf_state())
+        debug_assert_eq!(self.voters, voters_checksum(self.log().conf_state()));
+        self.voters
     }
 
     /// The same once a restart would find these voters, and 0 until then.

@@ -232,7 +232,7 @@ impl Replica {
             entry_bytes: node.map_or(0, |node| node.log().average_entry_bytes()),
             cursor: self.dispatcher.backlog().is_active().then(|| streams.applied()),
             has_gap: !streams.is_complete(),
-            is_host_ahead: streams.host_is_ahead().any(|is_ahead| is_ahead),
+            is_host_ahead: streams.is_host_ahead(),
             // A fragmented log is counted only when its last fragment has left the intake.
             has_undecided_logs: self.undecided_logs() > 0 || self.outbox.has_queued_logs(),
             awaits_watermark: self.dispatcher.held().has_save() && !self.dispatcher.lags(),
