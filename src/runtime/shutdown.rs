@@ -68,7 +68,7 @@ impl Shutdown {
         }
     }
 
-    fn drain_accepted(&self, began: Instant) {
+    fn drain_accepted(&self, mut began: Instant) {
         let outstanding = || self.partitions.iter().map(|it| it.outstanding()).sum::<u64>();
         let (accepted, limit) = (outstanding(), self.drain_wait);
         if accepted > 0 {
@@ -78,7 +78,14 @@ impl Shutdown {
         }
         self.event_loop.requests().tell(EventLoop::drain);
         let timeout = limit - ABANDON_TIME.min(limit / 4);
-        if !self.event_loop.wait_until_drained(began + timeout) {
+        let is_drained = loop {
+            let is_drained = self.event_loop.wait_until_drained(began + timeout);
+            match self.event_loop.paced_logs_committed_at() {
+                Some(at) if !is_drained && at > began => began = at,
+                _ => break is_drained,
+            }
+        };
+        if !is_drained {
             log::warn!(
                 "drain: {} accepted logs are not delivered after {timeout:?} and may be lost; \
                  check for an unreachable majority or a blocked callback",

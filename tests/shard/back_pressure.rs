@@ -65,6 +65,39 @@ fn a_batch_under_the_hosts_own_lock_is_accepted_and_the_status_names_the_backlog
     wait_for("the end of the backlog", || waits_for(WaitsFor::Nothing));
 }
 
+#[test]
+fn a_small_queue_does_not_limit_logs_that_wait_for_apply() {
+    let builder = Layout::new().alone().set("queue_bytes", "64KiB");
+    let replica = Replica::start(&builder, Execution::AfterCommit);
+    replica.wait_until_leading();
+    let lock = replica.host.lists[0].lock();
+    for _ in 0..100 {
+        replica.shard.submit(0, &[b'x'; 40_000]).unwrap();
+    }
+    drop(lock);
+    assert_eq!(replica.write(0, "last").map(|it| it.slot), Ok(101));
+}
+
+#[test]
+fn a_shutdown_commits_waiting_logs_even_if_that_takes_longer_than_its_drain() {
+    let layout = Layout::new();
+    let settings = [("link_bytes_per_s", "1MiB"), ("queue_bytes", "64KiB"), ("drain_ms", "1500")];
+    let [a, b, c] = ["a", "b", "c"].map(|name| {
+        let builder =
+            settings.iter().fold(layout.in_memory(name), |it, (key, value)| it.set(key, value));
+        Replica::start(&builder, Execution::AfterCommit)
+    });
+    a.wait_until_leading();
+    let lock = a.host.lists[0].lock();
+    for _ in 0..80 {
+        a.shard.submit(0, &[b'x'; 40_000]).unwrap();
+    }
+    drop(lock);
+    a.shard.shutdown().unwrap();
+    assert_eq!(a.host.lists[0].lock().len(), 80);
+    shut_down_all(&[b, c]);
+}
+
 /// Takes at least a millisecond for each log.
 #[derive(Default)]
 struct Slow {

@@ -31,14 +31,16 @@ pub struct LoopHandle {
     failure: Arc<Failure>,
     first_turn: Latch,
     drained: Latch,
+    /// When a drain last committed logs that pacing had held up.
+    paced_logs_committed_at: Mutex<Option<Instant>>,
     texts: Mutex<MemberTexts>,
 }
 
 impl LoopHandle {
     pub fn new(wakeup: Arc<Wakeup>) -> Self {
         let (failure, requests) = (Arc::new(Failure::new(wakeup.clone())), Requests::new(wakeup));
-        let (first_turn, drained, texts) = Default::default();
-        Self { requests, failure, first_turn, drained, texts }
+        let (first_turn, drained, paced_logs_committed_at, texts) = Default::default();
+        Self { requests, failure, first_turn, drained, paced_logs_committed_at, texts }
     }
 
     pub fn requests(&self) -> &Requests<EventLoop> {
@@ -61,6 +63,11 @@ impl LoopHandle {
     /// Waits for the end of [`EventLoop::drain`].
     pub fn wait_until_drained(&self, deadline: Instant) -> bool {
         self.drained.wait(deadline)
+    }
+
+    /// Without pacing, those logs would have been committed before the drain began.
+    pub fn paced_logs_committed_at(&self) -> Option<Instant> {
+        *locked(&self.paced_logs_committed_at)
     }
 
     /// The loop has ended, or will never run: releases every thread that waits for it.
@@ -89,6 +96,8 @@ pub struct EventLoop {
     memory: Memory,
     texts: Texts,
     phase: Phase,
+    /// [`Replica::paced_bytes`] in the last turn of a drain.
+    paced_bytes: usize,
     /// The instant of `Time(0)`.
     origin: Instant,
     ticks: Ticks,
@@ -114,6 +123,7 @@ impl EventLoop {
             memory,
             texts,
             phase: Phase::Serving,
+            paced_bytes: 0,
             origin,
             ticks: Ticks::every(tick),
             next_housekeeping: origin,
@@ -232,6 +242,10 @@ impl EventLoop {
     }
 
     fn continue_drain(&mut self) {
+        let paced_bytes = self.replica().paced_bytes();
+        if paced_bytes < std::mem::replace(&mut self.paced_bytes, paced_bytes) {
+            *locked(&self.handle.paced_logs_committed_at) = Some(Instant::now());
+        }
         self.groups.each(|group| {
             if group.replica().drain_is_hopeless() {
                 group.abandon(&mut self.network);

@@ -63,6 +63,11 @@ impl Account {
         released
     }
 
+    /// Every log is decided, and the queue counts nothing.
+    pub fn is_settled(&self) -> bool {
+        self.undecided == Amount::default() && self.queued_bytes == 0
+    }
+
     /// The queue would have more space if the host applied its logs.
     pub fn counts_receipts(&self) -> bool {
         self.queued_bytes > self.undecided.bytes as usize - self.loans.log_bytes

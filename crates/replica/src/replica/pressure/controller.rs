@@ -52,6 +52,8 @@ pub struct Pressure {
     streams: BTreeMap<PartitionId, Stream>,
     follower: FollowerWatch,
     loans: Loans,
+    /// The most that may be borrowed for logs, as of the last tick.
+    free_bytes: usize,
     is_draining: bool,
     waits_for_successor: bool,
     /// The partitions that may have an [`Update`].
@@ -77,6 +79,7 @@ impl Pressure {
             streams: partitions.iter().map(|&partition| (partition, stream())).collect(),
             follower: FollowerWatch::default(),
             loans: Loans::default(),
+            free_bytes: 0,
             is_draining: false,
             waits_for_successor: false,
             changed: Vec::new(),
@@ -150,14 +153,12 @@ impl Pressure {
         let horizon_ms = self.horizon_ms.max(1);
         let verdict = self.follower.tick(view, horizon_ms, owner);
         (self.is_draining, self.is_reset) = (view.is_draining, false);
+        self.free_bytes = view.free_bytes;
         let is_paced = self.is_paced();
         (self.waits_for_successor, self.awaits_delivery) = (false, false);
         for (&partition, stream) in &mut self.streams {
-            let Stream { accepted, unproposed_logs, pacer, account, queue, .. } = stream;
+            let Stream { accepted, unproposed_logs, pacer, account, queue, allowance } = stream;
             if is_paced && *unproposed_logs > 0 {
-                if pacer.waits_for_apply() {
-                    account.borrow_for_logs(view.free_bytes, &mut self.loans);
-                }
                 let queue = queue.get_or_insert_with(|| StandingQueue::new(pacer));
                 queue.tick(pacer, (*accepted, *unproposed_logs), view.elapsed_ms, horizon_ms);
             } else {
@@ -168,10 +169,12 @@ impl Pressure {
                     let is_slow = verdict.apply_to(partition, pacer, view.now);
                     self.waits_for_successor |= is_paced && is_slow;
                 }
-                None => pacer.limit_by_successor(false),
+                None => pacer.forget_successor(),
             }
             self.awaits_delivery |= account.counts_receipts();
-            self.changed.push(partition);
+            if !account.is_settled() || *allowance != Allowance::default() {
+                self.changed.push(partition);
+            }
         }
     }
 
@@ -179,6 +182,9 @@ impl Pressure {
     pub fn take_update(&mut self, log_memory_bytes: usize) -> Option<(PartitionId, Update)> {
         let (partition, is_paced) = (self.changed.pop()?, self.is_paced());
         let stream = self.streams.get_mut(&partition)?;
+        if is_paced && stream.unproposed_logs > 0 && stream.pacer.waits_for_apply() {
+            stream.account.borrow_for_logs(self.free_bytes, &mut self.loans);
+        }
         let (unapplied, receipts) =
             (stream.pacer.unapplied_logs(), (self.receipt_bytes, log_memory_bytes / 2));
         let allowance = stream.queue.as_ref().map(StandingQueue::allowance).unwrap_or_default();

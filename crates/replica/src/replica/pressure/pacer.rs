@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use super::amount::{Amount, HalfRate, Quota};
-use super::window::{Batch, Reading, Rule, Window};
+use super::window::{Batch, Reading, Rule, Window, INITIAL};
 use crate::ids::{LogIndex, Slot, Time};
 
 /// An entry whose commit is awaited.
@@ -19,6 +19,9 @@ struct Proposal {
 pub struct Pacer {
     /// Like all totals, it counts from the start of the process.
     proposed: Amount,
+    /// The fragments of a long log count only with its last one. A new term may restart that log,
+    /// which would otherwise wait for its own fragments to be applied.
+    open_bytes: u64,
     committed_logs: u64,
     in_flight: VecDeque<Proposal>,
     own: Window,
@@ -35,6 +38,7 @@ impl Pacer {
         let (own, successor) = (Window::after(proposed), Window::after(proposed));
         Self {
             proposed,
+            open_bytes: 0,
             committed_logs: proposed.logs,
             in_flight: VecDeque::new(),
             successor_limit: Some(successor.limit()),
@@ -48,13 +52,19 @@ impl Pacer {
         *self = Self::after(self.proposed);
     }
 
-    /// Only the last fragment of a long log counts as a log.
-    pub fn propose(&mut self, amount: Amount, index: LogIndex, now: Time) {
-        self.proposed = self.proposed.plus(amount);
-        if amount.logs > 0 {
+    pub fn propose(&mut self, Amount { logs, bytes }: Amount, index: LogIndex, now: Time) {
+        self.open_bytes += bytes;
+        if logs > 0 {
+            let bytes = std::mem::take(&mut self.open_bytes);
+            self.proposed = self.proposed.plus(Amount { logs, bytes });
             let (own, successor) = (self.own.reading(now), self.successor.reading(now));
-            let (logs, total) = (amount.logs, self.proposed);
-            self.in_flight.push_back(Proposal { index, logs, total, own, successor });
+            self.in_flight.push_back(Proposal {
+                index,
+                logs,
+                total: self.proposed,
+                own,
+                successor,
+            });
         }
     }
 
@@ -93,9 +103,20 @@ impl Pacer {
         self.successor_limit = applies.then_some(limit);
     }
 
+    /// There is no follower with a database.
+    pub fn forget_successor(&mut self) {
+        self.successor.forget_slowness();
+        self.limit_by_successor(false);
+    }
+
     pub fn quota(&self) -> Quota {
         let limit = self.own.limit().at_most(self.successor_limit.unwrap_or(Amount::MAX));
-        let window = self.own.size().at_most(self.successor.size());
+        let window = self.own.size().at_most(match self.successor_limit {
+            Some(_) => self.successor.size(),
+            // With long entries, a slow follower would seem to pause again and again.
+            None if self.successor.is_slow() => self.successor.size().at_least(INITIAL),
+            None => Amount::MAX,
+        });
         Quota { left: limit.minus(self.proposed), window }
     }
 

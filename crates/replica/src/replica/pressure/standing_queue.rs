@@ -9,6 +9,8 @@ use super::pacer::Pacer;
 const PROGRESS_MS: u64 = 100;
 /// A host that applies nothing for this long may be blocked by a lock that its submitter holds.
 const BLOCKED_MS: u64 = 1_000;
+/// Each such block doubles the wait after which the queue stands again, up to this many times.
+const BLOCKS_MAX: u32 = 6;
 
 /// The total of the logs that had been accepted when the clock showed `at_ms`.
 struct Arrival {
@@ -24,7 +26,9 @@ pub struct StandingQueue {
     /// The committed and the applied logs at the last sign of progress.
     progress: (u64, u64),
     quiet_ms: u64,
-    is_standing: bool,
+    /// How often the host has blocked while the limit applied.
+    blocks: u32,
+    /// Exists while the queue stands.
     admission: Option<HalfRate>,
     allowance: Allowance,
 }
@@ -36,7 +40,7 @@ impl StandingQueue {
             arrivals: VecDeque::new(),
             progress: (pacer.committed_logs(), pacer.applied().logs),
             quiet_ms: PROGRESS_MS,
-            is_standing: false,
+            blocks: 0,
             admission: None,
             allowance: Allowance::default(),
         }
@@ -59,12 +63,16 @@ impl StandingQueue {
             self.clock_ms += elapsed_ms;
         }
         self.quiet_ms += elapsed_ms;
-        self.is_standing =
-            self.is_standing || self.oldest_wait_ms(accepted.logs, unproposed_logs) >= horizon_ms;
-
-        let begin = HalfRate { first_limit: accepted, first_applied: applied };
-        let is_limited = self.is_standing && self.quiet_ms < BLOCKED_MS;
-        self.admission = is_limited.then(|| self.admission.unwrap_or(begin));
+        if self.admission.is_some() && self.quiet_ms >= BLOCKED_MS {
+            // The limit itself may be the cause, so it returns later each time.
+            (self.admission, self.blocks) = (None, (self.blocks + 1).min(BLOCKS_MAX));
+            self.arrivals.clear();
+        }
+        if self.admission.is_none()
+            && self.oldest_wait_ms(accepted.logs, unproposed_logs) >= horizon_ms << self.blocks
+        {
+            self.admission = Some(HalfRate { first_limit: accepted, first_applied: applied });
+        }
         self.allowance.limit = self.admission.map_or(Amount::MAX, |rate| rate.limit(applied));
     }
 

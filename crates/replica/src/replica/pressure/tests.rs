@@ -4,7 +4,7 @@ use super::window::INITIAL;
 use super::*;
 use crate::ids::{LogIndex, PartitionId, ProcessId, RunId, Slot, Term, Time};
 use crate::replica::logs::outbox::Outbox;
-use crate::replica::payload::{ChunkWriter, Origin};
+use crate::replica::payload::{fragments, ChunkWriter, Origin};
 
 const P: PartitionId = PartitionId(0);
 const OTHER: PartitionId = PartitionId(1);
@@ -137,7 +137,8 @@ impl Model {
         }
         (self.view.delivered, self.view.commit) = (self.delivered(0), LogIndex(self.commit));
         if self.view.now.0.is_multiple_of(1_000 * REPORT_MS) {
-            self.view.successor.as_mut().unwrap().delivered = self.delivered(1);
+            let delivered = self.delivered(1);
+            self.view.successor = self.view.successor.map(|it| Successor { delivered, ..it });
         }
         if self.view.now.0.is_multiple_of(10_000) {
             let owner = |index: LogIndex| Some(self.entries.get(index.0 as usize - 1)?.0);
@@ -297,6 +298,43 @@ fn a_host_that_blocks_during_a_standing_queue_is_no_longer_limited() {
     model.set_costs([BLOCKED, 1_000]);
     model.run(1_100, 0, 1);
     assert_eq!(model.run(5_000, 10, 1).refused, 0);
+}
+
+#[test]
+fn a_host_that_submits_under_the_lock_of_apply_keeps_most_of_its_speed() {
+    let (mut model, mut applied) = (Model::new([1_000; 2], 1), 0);
+    for _ in 0..6_000 {
+        let Partition { allowance, accepted, .. } = model.partitions[0];
+        model.set_costs([if allowance.admits(accepted) { 1_000 } else { BLOCKED }, 1_000]);
+        applied += model.run(10, 2, 1).applied;
+    }
+    assert!(applied > 50_000, "{applied}");
+}
+
+#[test]
+fn without_a_successor_entries_grow_with_the_own_window() {
+    let mut model = Model::new([1; 2], 1);
+    model.view.successor = None;
+    model.run(500, 100, 1);
+    let entries = model.entries.len();
+    model.run(500, 100, 1);
+    assert_eq!(model.entries.len() - entries, 500);
+}
+
+#[test]
+fn a_long_log_that_a_new_term_restarts_does_not_wait_for_its_own_fragments() {
+    let Model { mut pressure, mut outbox, .. } = Model::new([1; 2], 1);
+    let origin = Origin { process: ProcessId(0), run: RunId(1) };
+    for mut chunk in fragments(origin, P, &[0; 150_000], 50_000) {
+        chunk.queued_bytes += chunk.logs as usize * RECEIPT_BYTES;
+        pressure.accept(&mut chunk);
+        outbox.push(chunk);
+    }
+    let first = outbox.take(TERM, 1).remove(0);
+    pressure.propose(&first, LogIndex(1), Time(0));
+    outbox.proposed(first, LogIndex(1), TERM);
+    outbox.set_quota(P, pressure.take_update(1 << 30).unwrap().1.quota);
+    assert_eq!(outbox.take(Term(2), usize::MAX).len(), 3);
 }
 
 #[test]

@@ -90,6 +90,10 @@ impl Window {
         self.is_slow
     }
 
+    pub fn forget_slowness(&mut self) {
+        self.is_slow = false;
+    }
+
     pub fn reading(&self, now: Time) -> Reading {
         let began = self.batches.front().map_or(now, |it| it.committed_at.max(self.progressed_at));
         Reading { at: now, applied: self.applied, head_start_us: now.0 - began.0 }

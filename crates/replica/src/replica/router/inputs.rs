@@ -454,11 +454,13 @@ impl Replica {
     }
 
     /// Whether the outbox of `partition` has space. If not, leave logs in the intake queue, where
-    /// small ones are batched. With back-pressure, each tick takes all logs, to account for them.
+    /// small ones are batched. Back-pressure takes all logs on each tick, and those that it holds up at
+    /// once, to account for them.
     pub fn wants(&self, partition: PartitionId) -> bool {
         let is_paced = || self.pressure.is_some() && self.outbox.awaits_quota(partition);
         self.pressure_tick_ms.is_some()
-            || self.outbox.queued_bytes(partition) < self.config.limits.outbox_bytes && !is_paced()
+            || self.outbox.queued_bytes(partition) < self.config.limits.outbox_bytes
+            || is_paced()
     }
 
     /// The logs that were accepted here and have no outcome yet.

@@ -7,7 +7,6 @@ use crate::replica::logs::history::{self, Retained};
 use crate::replica::logs::memory::Usage;
 use crate::replica::logs::retention::Rule;
 use crate::replica::output::Severity;
-use crate::replica::pressure::Pressure;
 
 impl Replica {
     /// Called on each tick of a member.
@@ -63,9 +62,8 @@ impl Replica {
 
     /// Drops the oldest entries from memory once it is nearly full.
     pub(super) fn evict_entries(&mut self) {
-        let unproposed = self.pressure.as_ref().map_or(0, Pressure::borrowed_bytes);
         let has_overflowed =
-            self.evict_to_fit(self.dispatcher.memory(self.node()).beside(unproposed));
+            self.evict_to_fit(self.dispatcher.memory(self.node()).beside(self.paced_bytes()));
         // Replayed entries count against the same limit, so the next load would overflow even in
         // an idle shard.
         if has_overflowed && !self.has_database() {

@@ -26,6 +26,11 @@ impl Replica {
             .is_some_and(|it| it.awaits_delivery() || !self.outbox.is_queue_empty())
     }
 
+    /// The undecided logs that count against `raft.log_memory_bytes`, because pacing has held them up.
+    pub fn paced_bytes(&self) -> usize {
+        self.pressure.as_ref().map_or(0, Pressure::borrowed_bytes)
+    }
+
     /// Whose callbacks are behind. The replica may still be serving, unlike in
     /// [`Replica::waits_for`].
     pub fn backlog_cause(&self) -> Option<WaitsFor> {
