@@ -3,6 +3,7 @@
 #   process_test/ the driver of all tests with real processes, the soaks and the demo
 #   node/      a host that knows only Mako's declarations, and records every callback
 #   snapshots/ two hosts that behave like Mako and take snapshots
+#   bursts/    a C host that submits bursts of logs, and what earlier releases did with them
 #   wan/       an emulated wide-area network, and the replicas that the benchmark runs on it
 #   examples/  a library that makes syncs fail, for the tests of examples/table.c
 #   kv_server/ the tests of examples/kv_server, with Redis clients
@@ -32,6 +33,7 @@ add_subdirectory(process_test)
 
 add_subdirectory(node)
 add_subdirectory(snapshots)
+add_subdirectory(bursts)
 add_subdirectory(wan)
 
 # --- examples -----------------------------------------------------------------------------------

@@ -8,6 +8,7 @@
 //! - `node/`: shards of the host in `ctest/node`, and the checker of their histories
 //! - `campaign/`: such shards under load and random faults
 //! - `terminals.rs`: shards of the examples, and of other hosts that print their events
+//! - `bursts/`: submits bursts of logs, and compares the outcome with those of earlier releases
 //! - `history/`: a cluster of Mako under random faults, whose transactions are recorded
 //! - `serializability/`: the checker of that history
 //! - `network/`: the emulated network
@@ -18,6 +19,7 @@
 
 mod backup;
 mod bank;
+mod bursts;
 mod campaign;
 mod cases;
 mod demo;
@@ -59,6 +61,7 @@ Usage: process-test list
        process-test history PROGRAM MAKO_SHARD_CONFIG FAULTS SEED [--tls] [FAULT...]
        process-test slow-scan
        process-test upgrade disk|memory OLD_HOST OLD_LEVEL
+       process-test record-bursts OLD_HOST
        process-test disk MINUTES MEGABYTES SEED
        process-test rebuild MEGABYTES
        process-test transfer MEGABYTES
@@ -135,6 +138,7 @@ fn run(arguments: &[&str]) -> Option<()> {
         }
         ["rebuild", megabytes] => soak::table::rebuild::run(megabytes.parse().ok()?),
         ["transfer", megabytes] => soak::table::transfer_cost::run(megabytes.parse().ok()?),
+        ["record-bursts", host] => bursts::record(&absolute(host).ok()?, cases::bursts::shapes()),
         ["kv", program] => soak::kv::run(&absolute(program).ok()?),
         ["upgrade", place, old, "0"] => {
             soak::first_release::run(storage(place)?, &absolute(old).ok()?)

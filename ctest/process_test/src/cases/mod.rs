@@ -11,6 +11,7 @@ macro_rules! cases {
     };
 }
 
+pub mod bursts;
 mod cluster;
 mod examples;
 pub mod network;
@@ -29,6 +30,7 @@ pub struct Test {
 
 pub fn all() -> Vec<Test> {
     let mut tests = Vec::new();
+    tests.extend(group("bursts", bursts::all(), |case| crate::bursts::verify(&case())));
     tests.extend(group("cluster", cluster::all(), |case| case()));
     tests.extend(group("network", network::all(), |case| {
         Network::start();
