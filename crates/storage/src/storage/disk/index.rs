@@ -8,7 +8,7 @@
 use super::record::Position;
 
 /// Log bytes between two points. Finding an entry reads at most this much, and one record.
-const SPACING_BYTES: u64 = 64 << 10;
+pub(super) const SPACING_BYTES: u64 = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Point {
@@ -23,6 +23,8 @@ pub(super) struct Span {
     pub first_index: u64,
     pub end_index: u64,
     pub at: Position,
+    /// Where the next span begins, if that is in the same segment.
+    pub end_offset: Option<u32>,
 }
 
 /// The index of the whole log.
@@ -100,8 +102,10 @@ impl LogIndex {
         }
         let behind = self.points.partition_point(|point| point.first_index <= index);
         let point = self.points[behind.checked_sub(1).expect("the first point is at or before the first entry")];
-        let end_index = self.points.get(behind).map_or(self.last_index + 1, |next| next.first_index);
-        Some(Span { first_index: point.first_index, end_index, at: point.at })
+        let next = self.points.get(behind);
+        let end_index = next.map_or(self.last_index + 1, |next| next.first_index);
+        let end_offset = next.and_then(|next| (next.at.segment == point.at.segment).then_some(next.at.offset));
+        Some(Span { first_index: point.first_index, end_index, at: point.at, end_offset })
     }
 
     /// The term of the entry at `index`, be it the one that the log begins behind; `None` when it is not in the log.
@@ -174,7 +178,7 @@ mod tests {
         index.add([(6, 3)].into_iter(), at(2, 4200), 100);
         index.cut((3, 2));
         assert_eq!((2..=7).map(|i| index.term(i)).collect::<Vec<_>>(), [None, Some(2), Some(2), Some(3), Some(3), None]);
-        assert_eq!((index.span(3), index.span(5)), (None, Some(Span { first_index: 4, end_index: 7, at: at(2, 4096) })));
+        assert_eq!((index.span(3), index.span(5)), (None, Some(Span { first_index: 4, end_index: 7, at: at(2, 4096), end_offset: None })));
         assert_eq!((index.first_index(), index.last_index()), (4, 6));
     }
 
@@ -183,8 +187,8 @@ mod tests {
         let mut index = LogIndex::default();
         index.add([(1, 1), (2, 1), (3, 2), (4, 2)].into_iter(), at(1, 4096), 100);
         index.add([(3, 5), (4, 6)].into_iter(), at(1, 4200), 100);
-        assert_eq!(index.span(2), Some(Span { first_index: 1, end_index: 3, at: at(1, 4096) }));
-        assert_eq!(index.span(4), Some(Span { first_index: 3, end_index: 5, at: at(1, 4200) }));
+        assert_eq!(index.span(2), Some(Span { first_index: 1, end_index: 3, at: at(1, 4096), end_offset: Some(4200) }));
+        assert_eq!(index.span(4), Some(Span { first_index: 3, end_index: 5, at: at(1, 4200), end_offset: None }));
         assert_eq!((1..=5).map(|i| index.term(i)).collect::<Vec<_>>(), [Some(1), Some(1), Some(5), Some(6), None]);
         index.add([(1, 7)].into_iter(), at(2, 4096), 50);
         assert_eq!((index.last_index(), index.term(1), index.term(2)), (1, Some(7), None));

@@ -1,25 +1,38 @@
 //! Reading entries back, from any thread, while the log goes on growing.
 //!
 //! Records are never overwritten, so a reader needs no lock while it reads: it looks up a place in the
-//! index and reads what the appender had finished before. Every record that it touches is checked
+//! index and reads what the appender had finished before. Every record that it reads is checked
 //! again, header and body: old data that went bad on the disk becomes an error, never an entry.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use raft::eraftpb::Entry;
 
 use super::directory::Directory;
 use super::error::DiskError;
-use super::index::{LogIndex, Span};
-use super::record::{Batch, Kind, Sections};
+use super::index::{LogIndex, Span, SPACING_BYTES};
+use super::record::{Batch, Header, Kind, Position, Sections};
 use super::segment::{Scanner, Segment};
 use crate::storage::OlderEntries;
 
 /// Segments that stay open for reading.
 const OPEN_SEGMENTS_MAX: usize = 16;
+/// One for a replay, and one for a follower that catches up.
+const UNFINISHED_RECORDS_MAX: usize = 2;
+/// Enough for a full record that ends with the longest fragment.
+const UNFINISHED_RECORD_BYTES_MAX: u64 = 6 << 20;
+
+/// A checked record in which a read has stopped. The next read usually continues there.
+struct UnfinishedRecord {
+    at: Position,
+    header: Header,
+    body: Bytes,
+}
 
 /// What the appender and the readers share.
 pub(super) struct Shared {
@@ -31,12 +44,14 @@ pub(super) struct Shared {
     open: Mutex<Vec<Segment>>,
     /// Earlier segments are being removed, and must not stay open. Accessed with `open` locked.
     first_segment: AtomicU32,
+    /// The most recent last.
+    unfinished: Mutex<VecDeque<UnfinishedRecord>>,
 }
 
 impl Shared {
     pub fn new(directory: Directory, index: LogIndex) -> Self {
         let (log_starts, first_segment) = (AtomicU64::new(0), AtomicU32::new(0));
-        Self { directory, index: RwLock::new(index), log_starts, open: Mutex::new(Vec::new()), first_segment }
+        Self { directory, index: RwLock::new(index), log_starts, open: Mutex::default(), first_segment, unfinished: Mutex::default() }
     }
 
     /// Closes the segments before `first`, so that removing them frees their space.
@@ -86,28 +101,50 @@ impl Shared {
     /// Takes what is wanted from the records of one span.
     fn read_span(&self, span: Span, wanted: &mut Wanted) -> Result<(), DiskError> {
         let segment = self.segment(span.at.segment)?;
-        let mut scanner = Scanner::new(&segment);
+        let mut scanner = Scanner::bounded(&segment, SPACING_BYTES, span.end_offset.map_or(u64::MAX, u64::from));
         let mut offset = u64::from(span.at.offset);
         let mut expected = span.first_index;
         let end = span.end_index.min(wanted.high);
         while wanted.next < end && !wanted.full {
             let damaged = |what: &str| DiskError::corrupt(&segment.path, offset, what);
-            let Some((header, body)) = scanner.record(offset)? else {
-                return Err(damaged("a record has been damaged since it was written"));
+            let at = Position { segment: segment.number, offset: offset as u32 };
+            let (header, body) = match self.take_unfinished(at) {
+                Some(record) => (record.header, record.body),
+                None => scanner.record(offset)?.ok_or_else(|| damaged("a record has been damaged since it was written"))?,
             };
             if header.kind == Kind::Rolled {
                 return Err(damaged("the segment ends before the entries that the index places in it"));
             }
-            if let Some(batch) = Sections::parse(&header, body).map_err(damaged)?.entries {
+            if let Some(batch) = Sections::parse(&header, body.clone()).map_err(damaged)?.entries {
                 if batch.first_index != expected {
                     return Err(damaged("the entries are not consecutive"));
                 }
                 wanted.take(&batch, end);
                 expected = batch.end_index();
+                if wanted.next < expected.min(span.end_index) {
+                    self.keep_unfinished(UnfinishedRecord { at, header, body });
+                }
             }
             offset += header.record_bytes();
         }
         Ok(())
+    }
+
+    fn take_unfinished(&self, at: Position) -> Option<UnfinishedRecord> {
+        let mut records = self.unfinished.lock();
+        let position = records.iter().position(|record| record.at == at)?;
+        records.remove(position)
+    }
+
+    /// A short record is not worth keeping, because the next read scans its span anyway.
+    fn keep_unfinished(&self, record: UnfinishedRecord) {
+        if (SPACING_BYTES..=UNFINISHED_RECORD_BYTES_MAX).contains(&record.header.record_bytes()) {
+            let mut records = self.unfinished.lock();
+            if records.len() == UNFINISHED_RECORDS_MAX {
+                records.pop_front();
+            }
+            records.push_back(record);
+        }
     }
 }
 

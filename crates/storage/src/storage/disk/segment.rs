@@ -128,13 +128,20 @@ pub(super) struct Scanner<'a> {
     segment: &'a Segment,
     window: Vec<u8>,
     window_at: u64,
+    /// How much is read ahead, and the offset at which that stops.
+    read_ahead: (u64, u64),
     /// The file's length when it was last looked at. It only grows.
     length: u64,
 }
 
 impl<'a> Scanner<'a> {
     pub fn new(segment: &'a Segment) -> Self {
-        Self { segment, window: Vec::new(), window_at: 0, length: 0 }
+        Self::bounded(segment, WINDOW_BYTES as u64, u64::MAX)
+    }
+
+    /// Reads at most `bytes` ahead, and not past the offset `end`.
+    pub fn bounded(segment: &'a Segment, bytes: u64, end: u64) -> Self {
+        Self { segment, window: Vec::new(), window_at: 0, read_ahead: (bytes, end), length: 0 }
     }
 
     /// Up to `bytes` bytes from `offset` on; fewer at the end of the file. At most one window.
@@ -144,7 +151,9 @@ impl<'a> Scanner<'a> {
         if offset < self.window_at || offset + bytes as u64 > end {
             self.window.clear();
             self.window_at = offset;
-            self.segment.read_onto(&mut self.window, WINDOW_BYTES, offset)?;
+            let (ahead_max, ahead_end) = self.read_ahead;
+            let ahead = ahead_end.saturating_sub(offset).min(ahead_max) as usize;
+            self.segment.read_onto(&mut self.window, ahead.max(bytes), offset)?;
         }
         let start = (offset - self.window_at) as usize;
         Ok(&self.window[start..self.window.len().min(start + bytes)])

@@ -53,6 +53,7 @@ struct Disk {
     before_sync: Option<Arc<dyn Fn() + Send + Sync>>,
     copies_on_write: bool,
     direct_writes: u64,
+    bytes_read: u64,
     direct_writes_max: Option<u64>,
 }
 
@@ -154,6 +155,11 @@ impl SimulatedFiles {
             ..Disk::default()
         };
         SimulatedFiles { disk: Arc::new(Mutex::new(fork)) }
+    }
+
+    /// How many bytes have been read from all files.
+    pub fn bytes_read(&self) -> u64 {
+        self.disk.lock().bytes_read
     }
 
     /// How many bytes the system was told that it need not keep in memory.
@@ -678,6 +684,7 @@ impl LogFile for SimulatedFile {
         let start = held.len().min(offset as usize);
         let bytes = buffer.len().min(held.len() - start);
         buffer[..bytes].copy_from_slice(&held[start..start + bytes]);
+        disk.bytes_read += bytes as u64;
         Ok(bytes)
     }
 

@@ -9,6 +9,7 @@ mod growth;
 mod light_checkpoints;
 mod log_starts;
 pub(super) mod model;
+mod reads;
 mod real_crashes;
 mod real_files;
 mod rolls;
