@@ -67,6 +67,7 @@ pub(super) fn options() -> DiskOptions {
         durability: Durability::Fsync,
         prepare: Prepare::OnDemand,
         memory_tail_bytes: 1 << 10,
+        outline_bytes: 4 << 10,
         shard_fingerprint: 7,
         addressed_fingerprint: 8,
         moved_from: None,

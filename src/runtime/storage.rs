@@ -62,6 +62,7 @@ impl Storage {
             prepare: Prepare::InBackground,
             // The other half is for the entries that a replay reads.
             memory_tail_bytes: (config.log_memory_bytes() as u64 / 2).min(TAIL_BYTES_MAX),
+            outline_bytes: config.log_memory_bytes() as u64 / 8,
             shard_fingerprint: config.shard_fingerprint,
             addressed_fingerprint: config.addressed_fingerprint,
             moved_from: config.moved_from,

@@ -63,6 +63,12 @@ pub trait OlderEntries: Send {
     fn read(&self, low: u64, high: u64, max_bytes: u64) -> std::io::Result<Vec<Entry>>;
     /// The term of the entry at `index`.
     fn term(&self, index: u64) -> std::io::Result<u64>;
+    /// Like `read`, but an entry may have only its [outline](super::payload::outline), if that saves a read from disk.
+    fn read_outlines(&self, low: u64, high: u64, max_bytes: u64) -> std::io::Result<Vec<Entry>> {
+        self.read(low, high, max_bytes)
+    }
+    /// Frees the memory of the outlines.
+    fn forget_outlines(&self) {}
 }
 
 /// What a durable replica finds on disk when it starts again.

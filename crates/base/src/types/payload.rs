@@ -20,6 +20,7 @@
 
 mod body;
 pub mod codec;
+pub mod outline;
 mod split;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -49,6 +50,8 @@ const KIND_TIMED_FRAGMENT: u8 = 5;
 const KIND_PROMISE: u8 = 6;
 /// Added to a kind that has logs or a fragment.
 const KIND_COMPRESSED: u8 = 0x80;
+/// Added to the same kinds in an outline, which is never stored or sent. [`Payload::parse`] refuses it.
+const KIND_OUTLINE: u8 = 0x40;
 /// The largest value of `raft.max_log_bytes`.
 const LOG_BYTES_MAX: u64 = 1 << 30;
 const PART_FIRST: u8 = 1;
@@ -118,7 +121,7 @@ pub fn is_compressed(entry: &[u8]) -> bool {
 }
 
 fn kind_of(entry: &[u8]) -> Option<u8> {
-    entry.first().map(|kind| kind & !KIND_COMPRESSED)
+    entry.first().map(|kind| kind & !(KIND_COMPRESSED | KIND_OUTLINE))
 }
 
 fn is_timed(entry: &[u8]) -> bool {
@@ -579,10 +582,16 @@ impl Payload {
     /// Parses an entry's bytes, which must not be empty (an empty entry is Raft's own), and checks them; of whole logs, only whether
     /// there can be so many ([`LogRun::iter`] checks each).
     pub fn parse(entry: &Bytes) -> Result<Payload, PayloadError> {
+        let read_body = |bytes: Bytes| if is_compressed(entry) { Body::parse_compressed(bytes) } else { Ok(bytes.into()) };
+        Self::parse_with(entry, KIND_COMPRESSED, read_body)
+    }
+
+    /// `flags` are the bits that may have been added to the kind.
+    fn parse_with(entry: &Bytes, flags: u8, read_body: impl Fn(Bytes) -> Result<Body, PayloadError>) -> Result<Payload, PayloadError> {
         if entry.len() < HEADER_BYTES {
             return Err(PayloadError("shorter than its header"));
         }
-        let (kind, part) = (entry[0] & !KIND_COMPRESSED, entry[1]);
+        let (kind, part) = (entry[0] & !flags, entry[1]);
         let origin = Origin { process: ProcessId(u16_at(entry, 2)), run: RunId(u64_at(entry, 8)) };
         let partition = PartitionId(u32_at(entry, 4));
         let count = u32_at(entry, 16);
@@ -592,7 +601,6 @@ impl Payload {
         }
         let (newest, body) = (is_timed(entry).then(|| u64_at(entry, HEADER_BYTES)), entry.slice(start..));
         let timestamp = newest.unwrap_or(0);
-        let read_body = |bytes: Bytes| if is_compressed(entry) { Body::parse_compressed(bytes) } else { Ok(bytes.into()) };
         match kind {
             KIND_LOGS | KIND_TIMED_LOGS if count == 0 => Err(PayloadError("no logs")),
             KIND_LOGS | KIND_TIMED_LOGS => {

@@ -49,6 +49,8 @@ pub struct MemoryLog {
     broken: OnceCell<String>,
     /// A log start, and the members that may have it.
     offered: Option<(Snapshot, BTreeSet<u64>)>,
+    /// See [`MemoryLog::allow_outlines`].
+    allows_outlines: bool,
 }
 
 /// Reads from disk for followers, which the caller of raft-rs can put off.
@@ -144,6 +146,7 @@ impl MemoryLog {
             put_off: RefCell::default(),
             broken: OnceCell::new(),
             offered: None,
+            allows_outlines: false,
         }
     }
 
@@ -261,6 +264,11 @@ impl MemoryLog {
             Some(older) => older.read(low, high.min(self.first), max_bytes),
             None => Err(std::io::Error::other("the log is compacted")),
         }
+    }
+
+    /// While this is set, the entries that raft-rs reads for this member to apply may be outlines.
+    pub fn allow_outlines(&mut self, is_allowed: bool) {
+        self.allows_outlines = is_allowed;
     }
 
     /// Entries that left memory can be read from disk.
@@ -443,7 +451,12 @@ impl Storage for MemoryLog {
         let end = high.min(self.first);
         let read = match max_bytes {
             // A short answer is allowed; the rest is asked for again, from memory when it reaches there.
-            Some(max_bytes) => older.read(low, end, max_bytes),
+            Some(max_bytes) if context.can_async() => older.read(low, end, max_bytes),
+            Some(max_bytes) if self.allows_outlines => older.read_outlines(low, end, max_bytes),
+            Some(max_bytes) => {
+                older.forget_outlines();
+                older.read(low, end, max_bytes)
+            }
             // Who sets no limit draws conclusions from what is not there, such as a membership change.
             None => read_all(older.as_ref(), low, end).map(|mut entries| {
                 entries.extend(self.slice(self.first, high.max(self.first), u64::MAX));

@@ -179,6 +179,7 @@ impl Disk {
             durability: if self.os { Durability::Os } else { Durability::Fsync },
             prepare: Prepare::OnDemand,
             memory_tail_bytes,
+            outline_bytes: 16 << 10,
             shard_fingerprint: FINGERPRINT,
             addressed_fingerprint: FINGERPRINT,
             moved_from: None,

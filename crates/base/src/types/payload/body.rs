@@ -10,7 +10,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::codec::{self, Decoder, Encoder};
-use super::{body_offset, is_compressed, Chunk, PayloadError, KIND_COMPRESSED};
+use super::{body_offset, is_compressed, outline, Chunk, PayloadError, KIND_COMPRESSED};
 use crate::types::link::Compression;
 
 /// The largest value of `raft.fragment_bytes`, with the framing of one log.
@@ -45,6 +45,11 @@ impl Body {
             return Err(PayloadError("it would exceed the size limit after decompression"));
         }
         Ok(Self { stored, codec, length })
+    }
+
+    /// The body of an outline, which has a length but no bytes.
+    pub(super) fn omitted(length: usize) -> Self {
+        Self { length, ..Self::default() }
     }
 
     /// The length after decompression.
@@ -111,8 +116,11 @@ impl Body {
     }
 }
 
-/// The length that `entry` had before it was compressed.
+/// The length that `entry` had before it was compressed or outlined.
 pub fn original_len(entry: &Bytes) -> usize {
+    if let Some(length) = outline::original_len(entry) {
+        return length;
+    }
     let offset = body_offset(entry).filter(|_| is_compressed(entry));
     let parse = |offset| Some(offset + Body::parse_compressed(entry.slice(offset..)).ok()?.len());
     offset.and_then(parse).unwrap_or(entry.len())

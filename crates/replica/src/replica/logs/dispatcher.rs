@@ -14,7 +14,7 @@ use crate::replica::log_start::{LogStart, Timestamps};
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Delivery, Event, Outputs, WorkItem};
-use crate::replica::payload::{Origin, Payload};
+use crate::replica::payload::{outline, Origin, Payload};
 use crate::storage::disk::DiskError;
 use crate::storage::memory::MemoryLog;
 
@@ -271,9 +271,16 @@ impl Dispatcher {
         let is_busy = || !self.backlog.is_active() && self.is_congested();
         if node.applies_from_disk() && (is_busy() || node.log().has_put_off()) {
             Applying::Waits
+        } else if self.only_counts() {
+            Applying::Counts
         } else {
             Applying::Goes
         }
+    }
+
+    /// The entries that Raft applies are not delivered. The host gets them later, or a snapshot.
+    fn only_counts(&self) -> bool {
+        self.backlog.is_active() || !self.streams.is_complete()
     }
 
     fn is_congested(&self) -> bool {
@@ -303,7 +310,14 @@ impl Dispatcher {
         is_in_memory: bool,
         release: Release,
     ) -> Result<Content, String> {
-        let Some(payload) = parse(entry, is_in_memory)? else { return Ok(Content::Nothing) };
+        let payload = if !is_in_memory && self.only_counts() && outline::is_outline(&entry.data) {
+            outline::parse(&entry.data)
+                .map_err(|error| format!("entry {}: {error}", entry.index))?
+        } else if let Some(payload) = parse(entry, is_in_memory)? {
+            payload
+        } else {
+            return Ok(Content::Nothing);
+        };
         if let Payload::Control(body) = &payload {
             return decode_control(entry, body).map(Content::Control);
         }

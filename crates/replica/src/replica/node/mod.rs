@@ -123,6 +123,8 @@ pub struct Node {
 pub enum Applying {
     /// It does.
     Goes,
+    /// It does, but the host is not given their logs now, so their outlines are enough.
+    Counts,
     /// The apply workers have enough; everything else goes on.
     Waits,
 }
@@ -645,7 +647,7 @@ impl Node {
     /// raft-rs wants a pass.
     pub fn has_ready(&self, applying: Applying) -> bool {
         let wants = match applying {
-            Applying::Goes => self.raw.has_ready(),
+            Applying::Goes | Applying::Counts => self.raw.has_ready(),
             Applying::Waits => self.has_ready_beside_committed(),
         };
         wants || !self.released.is_empty()
@@ -726,6 +728,12 @@ impl Node {
     fn ready(&mut self, applying: Applying) -> Ready {
         match applying {
             Applying::Goes => self.raw.ready(),
+            Applying::Counts => {
+                self.raw.mut_store().allow_outlines(true);
+                let ready = self.raw.ready();
+                self.raw.mut_store().allow_outlines(false);
+                ready
+            }
             Applying::Waits => ready_without_committed_entries(&mut self.raw),
         }
     }

@@ -23,6 +23,7 @@ use super::record::{
 };
 use super::room::RoomLeft;
 use super::recovery::{self, Found};
+use super::retained::Retained;
 use super::segment::{self, Segment, RECORDS_START};
 use super::spares::Spares;
 use super::upkeep::Upkeep;
@@ -49,8 +50,6 @@ const DIRECT_BYTES_MIN: u64 = 32 << 10;
 const FORGET_BYTES: u64 = 256 << 10;
 /// What the system keeps, or not.
 const PAGE_BYTES: u64 = 4096;
-/// What an entry takes in memory beside its data, for the bound on the recovered tail.
-const ENTRY_MEMORY_BYTES: u64 = std::mem::size_of::<Entry>() as u64;
 /// Bounds of `DiskOptions::segment_bytes`: positions in a segment are 32 bits wide.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = (8 << 10)..=(1 << 30);
 
@@ -158,11 +157,14 @@ impl DiskLog {
             None => first_segment(&workshop, &options, &meta)?,
         };
         let meta_file = open_meta(&directory)?;
-        let index = std::mem::take(&mut found.index);
+        let mut index = std::mem::take(&mut found.index);
         let (first_index, last_index) = (index.first_index(), index.last_index());
+        let retained = found.retained.take().map(|retained| retained.finish(first_index..=last_index, found.hard_state.commit));
+        let (tail, outlines) = retained.unwrap_or_default();
+        index.set_outlines(outlines);
         let shared = Arc::new(Shared::new(directory, index));
         let (snapshots, state) = SnapshotStore::recover(shared.directory.clone(), spares.clone(), options.segment_bytes, found.is_compacted())?;
-        let recovered = recovered(&found, &shared, state, options.memory_tail_bytes)?;
+        let recovered = recovered(&found, &shared, state, tail)?;
         let length = |number| recovery::length(&shared.directory, &[number]);
         let lengths = SegmentLengths::recover(options.segment_bytes, (found.first_segment, found.segment.number), length)?;
         let workshop = Workshop { spare_bytes: lengths.of(found.segment.number + 1), ..workshop };
@@ -710,7 +712,7 @@ fn meta_and_log(
             );
         }
     }
-    let found = recovery::recover(directory)?;
+    let found = recovery::recover(directory, Retained::new(options))?;
     if meta.is_none() && found.is_some() {
         let path = directory.path_of(meta::NAME);
         return Err(DiskError::corrupt(&path, 0, "it is missing, but there are segments"));
@@ -757,7 +759,7 @@ fn recovered(
     found: &Found,
     shared: &Arc<Shared>,
     state: Option<KeptState>,
-    memory_tail_bytes: u64,
+    tail: Vec<Entry>,
 ) -> Result<Option<Recovered>, DiskError> {
     if found.ordinal == 0 {
         return Ok(None);
@@ -770,28 +772,9 @@ fn recovered(
     let mut hard_state = found.hard_state.clone();
     // The commit index is written along with, or before, entries that the crash may have taken.
     hard_state.commit = hard_state.commit.min(last_index);
-    let tail = tail(shared, last_index, memory_tail_bytes)?;
     let older = (last_index > 0).then(|| Box::new(Reader { shared: shared.clone() }) as Box<dyn OlderEntries>);
     let start = found.log_start.clone();
     let checkpoints = found.checkpoints.iter().map(|checkpoint| checkpoint.start.index).collect();
     let host_has = Vec::new();
     Ok(Some(Recovered { lineage, member, hard_state, start, last_index, tail, older, state, checkpoints, host_has }))
-}
-
-/// The log's last entries, as many as take at most `bytes` of memory; at least one if there is any.
-fn tail(shared: &Shared, last_index: u64, bytes: u64) -> Result<Vec<Entry>, DiskError> {
-    let start = shared.index.read().start_of_tail(bytes);
-    if start > last_index {
-        return Ok(Vec::new());
-    }
-    let mut tail = shared
-        .read(start, last_index + 1, u64::MAX)
-        .map_err(|e| DiskError::io("read the tail of the log in", &shared.directory.path, e))?;
-    let mut kept = 0;
-    let fit = tail.iter().rev().take_while(|entry| {
-        kept += (entry.data.len() + entry.context.len()) as u64 + ENTRY_MEMORY_BYTES;
-        kept <= bytes
-    });
-    let keep = fit.count().max(1);
-    Ok(tail.split_off(tail.len() - keep))
 }

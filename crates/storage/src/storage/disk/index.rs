@@ -5,7 +5,11 @@
 //!
 //! The log begins with entry 1, or behind a log start.
 
+use raft::eraftpb::Entry;
+
+use super::outlines::Outlines;
 use super::record::Position;
+use crate::types::payload::original_len;
 
 /// Log bytes between two points. Finding an entry reads at most this much, and one record.
 pub(super) const SPACING_BYTES: u64 = 64 << 10;
@@ -38,6 +42,7 @@ pub(super) struct LogIndex {
     last_index: u64,
     /// Log bytes since the last point.
     since_point: u64,
+    outlines: Outlines,
 }
 
 impl LogIndex {
@@ -92,6 +97,7 @@ impl LogIndex {
     fn truncate(&mut self, first: u64) {
         self.points.truncate(self.points.partition_point(|point| point.first_index < first));
         self.terms.truncate(self.terms.partition_point(|&(start, _)| start < first));
+        self.outlines.truncate(first);
         self.last_index = first - 1;
     }
 
@@ -120,24 +126,30 @@ impl LogIndex {
         Some(self.terms[behind - 1].1)
     }
 
-    /// An index from which on there are at least `bytes` bytes of log and few more; the first when the log is
-    /// shorter.
-    pub fn start_of_tail(&self, bytes: u64) -> u64 {
-        let mut behind = self.since_point;
-        let mut next: Option<Point> = None;
-        for point in self.points.iter().rev() {
-            behind += match next {
-                None => 0,
-                Some(next) if next.at.segment == point.at.segment => u64::from(next.at.offset - point.at.offset),
-                // The end of the former segment is not known here; a little too far back does no harm.
-                Some(_) => SPACING_BYTES,
-            };
-            if behind >= bytes {
-                return point.first_index.max(self.first_index());
-            }
-            next = Some(*point);
+    /// Takes the outlines of the first entries. They are dropped together with entries that are replaced.
+    pub fn set_outlines(&mut self, outlines: Outlines) {
+        self.outlines = outlines;
+    }
+
+    /// The outlines of entries `low..high`, as many as stand for at most `max_bytes`. Empty if `low` has none.
+    pub fn outlines(&self, low: u64, high: u64, max_bytes: u64) -> Vec<Entry> {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        if low < self.first_index() {
+            return entries;
         }
-        self.first_index()
+        for index in low..high {
+            let Some(entry) = self.term(index).and_then(|term| self.outlines.get(index, term)) else { break };
+            bytes += original_len(&entry.data) as u64;
+            if bytes > max_bytes && !entries.is_empty() {
+                break;
+            }
+            entries.push(entry);
+        }
+        entries
+    }
+
+    pub fn has_outline(&self, index: u64) -> bool {
+        self.outlines.contains(index)
     }
 }
 
@@ -164,7 +176,7 @@ mod tests {
     #[test]
     fn behind_a_log_start_nothing_before_it_is_known_but_its_term() {
         let mut index = LogIndex::behind((20, 3));
-        assert_eq!((index.first_index(), index.last_index(), index.start_of_tail(1_000)), (21, 20, 21));
+        assert_eq!((index.first_index(), index.last_index()), (21, 20));
         index.add([(21, 3), (22, 4)].into_iter(), at(7, 4096), 100);
         assert_eq!((19..=23).map(|i| index.term(i)).collect::<Vec<_>>(), [None, Some(3), Some(3), Some(4), None]);
         assert_eq!((index.span(20), index.span(21).map(|span| span.end_index)), (None, Some(23)));

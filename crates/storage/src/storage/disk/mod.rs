@@ -40,12 +40,14 @@ pub mod files;
 mod growth;
 mod index;
 mod integrity;
+mod outlines;
 mod prepare;
 mod progress;
 mod reader;
 mod reassign;
 mod record;
 mod recovery;
+mod retained;
 mod room;
 mod segment;
 pub mod simulated;
@@ -118,6 +120,8 @@ pub struct DiskOptions {
     /// [`Recovered::tail`](crate::types::durable::Recovered::tail) takes at most so much memory in
     /// bytes, but holds at least one entry.
     pub memory_tail_bytes: u64,
+    /// The outlines of the entries before that tail take about so much memory at most, until the replica has applied them.
+    pub outline_bytes: u64,
     /// A number for what the log depends on in the shard's configuration: a directory written under another one is refused.
     pub shard_fingerprint: u64,
     /// One for hosts and ports too, which alone tells two shards with the same names apart: a directory with another one is
@@ -141,6 +145,7 @@ impl DiskOptions {
             durability: Durability::Fsync,
             prepare: Prepare::InBackground,
             memory_tail_bytes: 256 << 20,
+            outline_bytes: 0,
             shard_fingerprint,
             addressed_fingerprint: shard_fingerprint,
             moved_from: None,

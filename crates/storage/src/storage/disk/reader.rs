@@ -16,6 +16,7 @@ use raft::eraftpb::Entry;
 use super::directory::Directory;
 use super::error::DiskError;
 use super::index::{LogIndex, Span, SPACING_BYTES};
+use super::outlines::Outlines;
 use super::record::{Batch, Header, Kind, Position, Sections};
 use super::segment::{Scanner, Segment};
 use crate::storage::OlderEntries;
@@ -194,5 +195,19 @@ impl OlderEntries for Reader {
     fn term(&self, index: u64) -> io::Result<u64> {
         let known = self.shared.index.read();
         known.term(index).ok_or_else(|| unknown(index, &known))
+    }
+
+    fn read_outlines(&self, low: u64, high: u64, max_bytes: u64) -> io::Result<Vec<Entry>> {
+        let outlines = self.shared.index.read().outlines(low, high, max_bytes);
+        let Some(last) = outlines.last() else { return self.read(low, high, max_bytes) };
+        // A replica applies each entry once.
+        if !self.shared.index.read().has_outline(last.index + 1) {
+            self.forget_outlines();
+        }
+        Ok(outlines)
+    }
+
+    fn forget_outlines(&self) {
+        self.shared.index.write().set_outlines(Outlines::default());
     }
 }

@@ -28,6 +28,7 @@ use super::index::LogIndex;
 use super::integrity::Mark;
 use super::progress::{Progress, Teller};
 use super::record::{Header, Kind, Position, Sections};
+use super::retained::Retained;
 use super::segment::{self, Scanner, Segment, RECORDS_START};
 use super::workshop::SPARE_NAME;
 use crate::ids::MemberId;
@@ -61,6 +62,8 @@ pub(super) struct Found {
     synced: Position,
     /// The last record says that the log was closed in good order.
     pub closed: bool,
+    /// `None` if the caller only inspects the log.
+    pub retained: Option<Retained>,
 }
 
 /// How reading a segment ended.
@@ -73,18 +76,18 @@ enum End {
 
 /// Reads the whole log, makes it durable, and erases what lies behind its end. `None` when the directory
 /// has no segment.
-pub(super) fn recover(directory: &Directory) -> Result<Option<Found>, DiskError> {
-    recover_telling(directory, Teller { now: &Instant::now, say: &|line| log::info!("durable log: {line}") })
+pub(super) fn recover(directory: &Directory, retained: Retained) -> Result<Option<Found>, DiskError> {
+    recover_telling(directory, Some(retained), Teller { now: &Instant::now, say: &|line| log::info!("durable log: {line}") })
 }
 
 /// The same with another clock, and another ear.
-pub(super) fn recover_telling(directory: &Directory, teller: Teller<'_>) -> Result<Option<Found>, DiskError> {
+pub(super) fn recover_telling(directory: &Directory, retained: Option<Retained>, teller: Teller<'_>) -> Result<Option<Found>, DiskError> {
     let numbers = beginning::segment_numbers(directory)?;
     let Some(&first) = numbers.first() else { return Ok(None) };
     let say = |line| (teller.say)(format!("{line}; the replica starts once the whole log has been read"));
     let teller = Teller { say: &say, ..teller };
     let mut progress = Progress::new(teller, &directory.path, length(directory, &numbers)?);
-    let mut found = Found::nothing(Segment::open(directory, first)?);
+    let mut found = Found { retained, ..Found::nothing(Segment::open(directory, first)?) };
     let later = found.replay(directory, &numbers, &mut progress, |_| Ok(()))?;
     if first > 1 && found.ordinal == 0 {
         // By its first record, a log start, it was chosen.
@@ -276,6 +279,9 @@ impl Found {
                 term = its;
             }
             self.index.add(batch.terms(), at, header.record_bytes());
+            if let Some(retained) = &mut self.retained {
+                retained.add(&batch);
+            }
         }
         // A checkpoint whose tail began in a segment that is gone is older than the one at which the log was compacted.
         let has_tail = |start: &LogStart| start.index.0 + 1 >= self.index.first_index();
@@ -419,6 +425,7 @@ impl Found {
             synced: Position { segment: segment.number, offset: RECORDS_START as u32 },
             segment,
             closed: false,
+            retained: None,
         }
     }
 }

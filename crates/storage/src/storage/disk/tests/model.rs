@@ -24,6 +24,7 @@ pub fn options() -> DiskOptions {
         durability: Durability::Fsync,
         prepare: Prepare::OnDemand,
         memory_tail_bytes: 4 << 10,
+        outline_bytes: 64 << 10,
         shard_fingerprint: 0xfeed_beef,
         addressed_fingerprint: 0xadd,
         moved_from: None,
@@ -144,6 +145,11 @@ impl Model {
             assert!(older.read(first - 1, first, u64::MAX).is_err() && (first == 1 || older.term(first - 2).is_err()));
         }
         assert_eq!(first + entries.len() as u64, recovered.last_index + 1);
+        if let Some(older) = recovered.older.as_ref().filter(|_| !entries.is_empty()) {
+            // The data of these tests are no payloads, so an entry is its own outline.
+            let outlines = older.read_outlines(first, recovered.last_index + 1, u64::MAX).expect("readable");
+            assert_eq!(outlines, entries[..outlines.len()], "the outlines are the log's beginning");
+        }
         assert_eq!(recovered.tail, entries[entries.len() - recovered.tail.len()..], "the tail is the log's end");
         assert_eq!(recovered.tail.is_empty(), entries.is_empty(), "the tail has an entry if there is one");
         Model {

@@ -3,9 +3,11 @@
 use raft::eraftpb::{Entry, HardState};
 
 use super::model::{entries_write, entry, first_write, open_with, options};
+use crate::ids::{PartitionId, ProcessId, RunId};
 use crate::storage::disk::simulated::SimulatedFiles;
 use crate::storage::disk::DiskOptions;
 use crate::types::durable::{Recovered, Write};
+use crate::types::payload::{original_len, outline, ChunkWriter, Origin};
 
 const LOG_BYTES: usize = 12 << 20;
 /// What a replica reads in one turn.
@@ -37,7 +39,27 @@ fn write_log(entries: &[Entry], entries_per_write: usize) -> SimulatedFiles {
 
 fn entries_of(entry_bytes: usize) -> Vec<Entry> {
     let count = (LOG_BYTES / entry_bytes) as u64;
-    (1..=count).map(|index| entry(index, 1, vec![index as u8; entry_bytes])).collect()
+    let origin = Origin { process: ProcessId(0), run: RunId(1) };
+    let entry_at = |index| {
+        let mut writer = ChunkWriter::new(origin, PartitionId(4), entry_bytes);
+        writer.push(&vec![index as u8; entry_bytes - ChunkWriter::bytes_for(&[])]);
+        entry(index, 1, writer.seal().bytes.into())
+    };
+    (1..=count).map(entry_at).collect()
+}
+
+fn file_bytes(files: &SimulatedFiles) -> u64 {
+    files.paths().iter().map(|path| files.contents(path).unwrap().len() as u64).sum()
+}
+
+/// All entries before the tail.
+fn read_outlines(recovered: &Recovered) -> Vec<Entry> {
+    let (older, end) = (recovered.older.as_ref().unwrap(), recovered.tail[0].index);
+    let mut entries = Vec::new();
+    while entries.len() as u64 + 1 < end {
+        entries.extend(older.read_outlines(entries.len() as u64 + 1, end, BATCH_BYTES).unwrap());
+    }
+    entries
 }
 
 fn recover(files: &SimulatedFiles, options: DiskOptions) -> Recovered {
@@ -61,4 +83,51 @@ fn a_replay_reads_each_record_once() {
         let ratio = (files.bytes_read() - before) as f64 / written as f64;
         assert!(ratio <= 1.1, "entries of {entry_bytes} bytes were read {ratio} times");
     }
+}
+
+#[test]
+fn a_start_yields_the_tail_and_the_outlines_from_one_scan() {
+    for (entry_bytes, entries_per_write) in SHAPES {
+        let entries = entries_of(entry_bytes);
+        let files = write_log(&entries, entries_per_write);
+        let on_disk = file_bytes(&files);
+        let options =
+            DiskOptions { memory_tail_bytes: 6 << 20, outline_bytes: 1 << 20, ..large_options() };
+        let recovered = recover(&files, options);
+        let outlines = read_outlines(&recovered);
+        assert!(recovered.tail.len() > entries.len() / 3);
+        assert!(recovered.tail == entries[outlines.len()..]);
+        for (outline, entry) in outlines.iter().zip(&entries) {
+            let described = (outline.index, outline.term, original_len(&outline.data));
+            assert_eq!(described, (entry.index, entry.term, entry_bytes));
+        }
+        let ratio = files.bytes_read() as f64 / on_disk as f64;
+        assert!(ratio <= 1.1, "entries of {entry_bytes} bytes were read {ratio} times");
+    }
+}
+
+#[test]
+fn entries_are_read_from_disk_if_their_outlines_do_not_fit_in_memory() {
+    let entries = entries_of(5_000);
+    let files = write_log(&entries, 30);
+    let recovered = recover(&files, DiskOptions { outline_bytes: 2_800, ..large_options() });
+    let read = read_outlines(&recovered);
+    // Each takes 28 bytes.
+    assert!(read[..100].iter().all(|entry| outline::is_outline(&entry.data)));
+    assert!(read[100..] == entries[100..read.len()]);
+}
+
+#[test]
+fn an_entry_that_is_replaced_after_the_start_loses_its_outline() {
+    let entries = entries_of(300_000);
+    let files = SimulatedFiles::new();
+    let (_, mut log) = open_with(&files, large_options()).unwrap();
+    let hard_state = Some(HardState { term: 1, commit: 10, ..HardState::default() });
+    log.append(&[first_write(), Write { hard_state, ..entries_write(2, entries) }]).unwrap();
+    log.close().unwrap();
+
+    let (_, mut log) = open_with(&files, large_options()).unwrap();
+    let replacement = entry(3, 2, vec![7; 10]);
+    log.append(&[entries_write(3, vec![replacement.clone()])]).unwrap();
+    assert_eq!(log.reader().read_outlines(3, 4, BATCH_BYTES).unwrap(), [replacement]);
 }

@@ -41,7 +41,7 @@ fn the_reading_of_a_long_log_says_every_five_seconds_how_far_it_is() {
         let (begin, looks, lines) = (Instant::now(), Cell::new(0), RefCell::new(Vec::new()));
         let now = || begin + Duration::from_secs(seconds_a_look * looks.replace(looks.get() + 1));
         let say = |line| lines.borrow_mut().push(line);
-        recover_telling(&directory, Teller { now: &now, say: &say }).unwrap().expect("a log");
+        recover_telling(&directory, None, Teller { now: &now, say: &say }).unwrap().expect("a log");
         let lines = lines.into_inner();
         assert_eq!((looks.get(), lines.len()), (11, expected), "{lines:?}");
         let first = lines.first().map_or("", |line| line);
