@@ -50,6 +50,7 @@ smoke_tests='
   examples.three_replicas_and_one_is_killed_c$ example_c
   cluster.(steady|mako_model|kill_the_leader_under_load|learner|bad_input|bad_files)$ node own_names
   bursts.(.*a_burst|a_batch_under_the_lock) burst_host
+  restarts.a_raft_log_that_a_snapshot_covers_ burst_host
   snapshots.a_frozen_bank_undoes_ bank_host
   snapshots.a_frozen_leader_reloads_after_compaction snapshot_host
   snapshots.an_adopted_database_replaces_all_others snapshot_host

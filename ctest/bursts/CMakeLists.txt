@@ -10,3 +10,9 @@ mako_raft_driver_cases(cases bursts)
 foreach(case IN LISTS cases)
   mako_raft_driver_test(bursts.${case} TIMEOUT 300 LABELS bursts)
 endforeach()
+
+# The same host shows how much a restart reads.
+mako_raft_driver_cases(cases restarts)
+foreach(case IN LISTS cases)
+  mako_raft_driver_test(restarts.${case} TIMEOUT 180 LABELS restarts SKIP_RETURN_CODE 77)
+endforeach()

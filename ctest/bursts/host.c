@@ -180,6 +180,7 @@ static mako_raft_status run(const char *line) {
   if (sscanf(line, "transfer %63s", word) == 1) {
     return mako_raft_shard_transfer_leadership(shard, word, TIMEOUT_MS);
   }
+  if (strcmp(line, "snapshot") == 0) return mako_raft_shard_snapshot(shard, TIMEOUT_MS, NULL);
   if (strcmp(line, "database") == 0) return print_database();
   if (strcmp(line, "state") == 0) return print_state();
   if (strcmp(line, "status") == 0) return print_status();

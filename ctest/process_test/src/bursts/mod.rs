@@ -16,6 +16,7 @@ use std::path::Path;
 use crate::harness::programs;
 use results::Outcome;
 pub use shape::{Call, Shape, Situation};
+pub use shard::BurstShard;
 
 /// A busy machine can cause an election or a standing queue, after which no release keeps every
 /// log. A fault of the library recurs in each attempt.

@@ -9,9 +9,6 @@ use crate::harness::wait;
 use crate::shard::Storage;
 use crate::terminals::{Terminals, ALL};
 
-/// Longer than any wait of the host.
-const TIMEOUT: Duration = Duration::from_secs(90);
-
 /// The host's answer to a command.
 pub struct Answer(String);
 
@@ -50,11 +47,14 @@ pub fn version(host: &Path) -> String {
 }
 
 impl BurstShard {
+    /// Longer than any wait of the host.
+    pub const TIMEOUT: Duration = Duration::from_secs(90);
+
     /// Starts nothing.
     pub fn create(host: &Path, storage: Storage, partitions: usize) -> Self {
         let mut replicas = Terminals::create();
         replicas.configure(ALL.len(), partitions);
-        replicas.set_timeout(TIMEOUT);
+        replicas.set_timeout(Self::TIMEOUT);
         Self { replicas, host: host.to_owned(), storage, partitions }
     }
 
@@ -68,6 +68,19 @@ impl BurstShard {
 
     pub fn kill(&mut self, i: usize) {
         self.replicas[i].kill();
+    }
+
+    /// Sets an environment variable for later starts.
+    pub fn set(&mut self, name: &'static str, value: impl ToString) {
+        self.replicas.set(name, value);
+    }
+
+    pub fn pid(&self, i: usize) -> u32 {
+        self.replicas[i].pid()
+    }
+
+    pub fn data_dir(&self, i: usize) -> PathBuf {
+        self.replicas.data_dir(i)
     }
 
     pub fn name(&self, i: usize) -> &str {
@@ -115,14 +128,14 @@ impl BurstShard {
     /// Waits until this field of the answer to `state` is not 0 on a replica, and returns that one.
     #[track_caller]
     pub fn await_any(&self, field: &str) -> usize {
-        wait::for_value(&format!("a replica with {field}"), TIMEOUT, || {
+        wait::for_value(&format!("a replica with {field}"), Self::TIMEOUT, || {
             self.running().find(|&i| self.ask(i, "state").get(field) > 0)
         })
     }
 
     #[track_caller]
     pub fn await_no_quorum(&self, i: usize) {
-        wait::until("the loss of the quorum", TIMEOUT, || {
+        wait::until("the loss of the quorum", Self::TIMEOUT, || {
             self.ask(i, "state").get("has_quorum") == 0
         });
     }
@@ -130,7 +143,7 @@ impl BurstShard {
     /// Waits until the replica leads three voters.
     #[track_caller]
     pub fn await_leader(&self, i: usize) {
-        wait::until(&format!("{} to lead three voters", self.name(i)), TIMEOUT, || {
+        wait::until(&format!("{} to lead three voters", self.name(i)), Self::TIMEOUT, || {
             let voters = self.status(i)["replica"]["voters"].as_array().map_or(0, Vec::len);
             voters == ALL.len() && self.ask(i, "state").get("leads") == 1
         });
@@ -141,7 +154,7 @@ impl BurstShard {
     #[track_caller]
     pub fn settle(&self) -> Database {
         let flush = format!("flush {}", self.partitions);
-        wait::until("a log in each partition", TIMEOUT, || {
+        wait::until("a log in each partition", Self::TIMEOUT, || {
             self.ask(self.await_any("leads"), &flush).is_ok()
         });
         let databases: Vec<_> = self.running().map(|i| self.database(i)).collect();
@@ -151,7 +164,7 @@ impl BurstShard {
     }
 
     fn database(&self, i: usize) -> Database {
-        wait::for_value(&format!("a read barrier on {}", self.name(i)), TIMEOUT, || {
+        wait::for_value(&format!("a read barrier on {}", self.name(i)), Self::TIMEOUT, || {
             let answer = self.ask(i, "database");
             answer.is_ok().then(|| Database { logs: answer.get("logs"), hash: answer.get("hash") })
         })

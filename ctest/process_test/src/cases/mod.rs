@@ -16,6 +16,7 @@ mod cluster;
 mod examples;
 pub mod network;
 mod pods;
+mod restarts;
 pub mod shards;
 pub mod snapshots;
 mod surface;
@@ -37,6 +38,7 @@ pub fn all() -> Vec<Test> {
         case(Plan::default());
     }));
     tests.extend(group("pods", pods::all(), |case| case()));
+    tests.extend(group("restarts", restarts::all(), |case| case()));
     tests.extend(group("shards", shards::all(), |case| case(Plan::default())));
     tests.extend(group("snapshots", snapshots::all(), |case| case(Plan::default())));
     tests.extend(group("examples", examples::CASES, |case| case()));
