@@ -2,7 +2,7 @@
 
 use raft::eraftpb::{Entry, HardState};
 
-use super::model::{entries_write, entry, first_write, open_with, options};
+use super::model::{entries_write, entry, first_write, lineage, member, open_with, options};
 use crate::ids::{PartitionId, ProcessId, RunId};
 use crate::storage::disk::simulated::SimulatedFiles;
 use crate::storage::disk::DiskOptions;
@@ -118,7 +118,7 @@ fn entries_are_read_from_disk_if_their_outlines_do_not_fit_in_memory() {
 }
 
 #[test]
-fn an_entry_that_is_replaced_after_the_start_loses_its_outline() {
+fn an_entry_that_another_lineage_replaces_loses_its_outline() {
     let entries = entries_of(300_000);
     let files = SimulatedFiles::new();
     let (_, mut log) = open_with(&files, large_options()).unwrap();
@@ -128,6 +128,9 @@ fn an_entry_that_is_replaced_after_the_start_loses_its_outline() {
 
     let (_, mut log) = open_with(&files, large_options()).unwrap();
     let replacement = entry(3, 2, vec![7; 10]);
-    log.append(&[entries_write(3, vec![replacement.clone()])]).unwrap();
+    let membership = Some((lineage(2), member(2)));
+    let hard_state = Some(HardState { term: 2, commit: 2, ..HardState::default() });
+    let write = Write { membership, hard_state, ..entries_write(3, vec![replacement.clone()]) };
+    log.append(&[write]).unwrap();
     assert_eq!(log.reader().read_outlines(3, 4, BATCH_BYTES).unwrap(), [replacement]);
 }
