@@ -57,8 +57,8 @@ inline void every_kind_of_outcome_is_notified_once() {
   notifier.start([] { return DatabaseState(); });
   outcomes.begin_leadership();
   for (const uint64_t timestamp : {30, 10, 20, 30}) notifier.add({1, timestamp}, calls.callback());
-  // As after a promise, nothing wakes the thread.
   outcomes.note_durable(10);
+  notifier.note_outcomes();
   std::vector<Outcome> expected = {Outcome::kDurable};
   CHECK(calls.become(expected));
 

@@ -4,9 +4,11 @@
 //
 // Without tables, it runs the tests here on a shard of one replica. With tables, it opens those and
 // takes the commands of commands.h. One program does both, because each is slow to compile.
+// If WORKER_WITHOUT_TIMERS is set, it runs the tests of early_flushes.h instead.
 #include <mako_raft/worker.h>
 
 #include <chrono>
+#include <cstdlib>
 #include <future>
 #include <iostream>
 #include <iterator>
@@ -17,6 +19,7 @@
 
 #include "checks.h"
 #include "commands.h"
+#include "early_flushes.h"
 #include "other_worker.h"
 #include "scans.h"
 #include "service.h"
@@ -271,6 +274,11 @@ int main(int argc, char** argv) {
   settings.setNthreads(2);
   mako_raft::DatabaseOptions options;
   options.max_pending_bytes = kMaxPendingBytes;
+  if (std::getenv("WORKER_WITHOUT_TIMERS") != nullptr) {
+    options.flush_interval = std::chrono::hours(1);
+    early_flushes::run_all(*Database::open(options));
+    return 0;
+  }
   const auto database = Database::open(options);
   if (argc > 4) return take_commands(database, {argv + 4, argv + argc});
   run_tests(*database, argv[1]);

@@ -40,6 +40,11 @@ class JobQueue {
     return job;
   }
 
+  bool is_empty() {
+    const std::lock_guard lock(mutex_);
+    return jobs_.empty();
+  }
+
   void close() {
     const std::lock_guard lock(mutex_);
     is_closed_ = true;
@@ -55,7 +60,7 @@ class JobQueue {
 
 mako_raft::DatabaseOptions database_options() {
   mako_raft::DatabaseOptions options;
-  // Most clients wait for each reply, so latency matters more than the size of the logs.
+  // Busy workers and other shards wait for this, and most clients wait for each reply.
   options.flush_interval = std::chrono::milliseconds(2);
   options.handles_signals = false;
   return options;
@@ -140,7 +145,10 @@ class MakoStore : public Store {
   void work() {
     try {
       MakoWorker worker(*database_, tables_);
-      while (const JobQueue::Job job = jobs_.pop()) job(worker);
+      while (const JobQueue::Job job = jobs_.pop()) {
+        job(worker);
+        if (jobs_.is_empty()) worker.flush();
+      }
     } catch (const std::exception& error) {
       loop_.post([this, reason = std::string(error.what())] {
         failure_ = reason;

@@ -30,6 +30,8 @@ class MakoWorker {
   std::vector<HeldReply> execute(const std::vector<Transaction>& batch);
   // Whether a conflict was why `execute` has returned no reply.
   bool has_lost_conflict() const { return worker_.has_lost_conflict(); }
+  // Submits what has been executed. Call it before waiting for more work.
+  void flush() { worker_.flush(); }
   // See Store::sweep. It waits while too many logs are pending, and has no result if this replica
   // does not execute.
   std::optional<Swept> sweep(uint64_t cursor);

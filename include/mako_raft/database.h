@@ -49,7 +49,8 @@ using Table = abstract_ordered_index;
 
 struct DatabaseOptions {
   // A worker's batch is submitted this often even if it is not full, and an idle worker lets the
-  // watermark pass. It adds to the time until a transaction is durable.
+  // watermark pass. It adds to the time until a transaction is durable, except after
+  // Worker::flush.
   std::chrono::milliseconds flush_interval{5};
   // SIGINT and SIGTERM end wait_for_exit.
   bool handles_signals = true;
@@ -171,8 +172,12 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   // It does not wait, and any thread may call it.
   Outcome outcome(Receipt receipt) const { return host().outcomes().of(receipt); }
   // Returns kPending only at the deadline. Any thread may call it, but not inside a transaction.
+  // A worker that has to wait first does what Worker::flush does.
   Outcome wait_for_outcome(Receipt receipt, Deadline deadline = kNoDeadline) const {
     if (this_worker().is_inside) throw std::runtime_error("a transaction cannot await an outcome");
+    if (this_worker().slot != nullptr && deadline > std::chrono::steady_clock::now()) {
+      flush_for(receipt);
+    }
     return host().outcomes().wait_for(receipt, deadline);
   }
 
@@ -244,11 +249,13 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     WorkerSlot* const slot = std::exchange(this_worker().slot, nullptr);
     if (slot == nullptr) return;
     detail::this_caller = nullptr;
-    const std::lock_guard<std::mutex> guard(slot->partition);
+    std::unique_lock<std::mutex> lock(slot->partition);
     detail::submit_batch(pending_batch, slot->id);
     slot->partition.set_batch(nullptr);
     detail::Executor::detach();
     slot->is_taken = false;
+    lock.unlock();
+    slot->partition.flush_if_due();
   }
 
   void* new_txn(uint64_t flags, str_arena& arena, void* buffer,
@@ -273,6 +280,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     // One that only reads may have got none. Its reads are certain once a later entry is committed.
     const uint64_t own = uint64_t{TThread::txn->tid_unique_} * detail::kTimestampStep;
     worker.receipt = {host_->outcomes().leadership(), own != 0 ? own : detail::take_timestamp()};
+    worker.slot->partition.note_receipt(worker.receipt.timestamp);
     leave();
     return true;
   }
@@ -404,6 +412,11 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
       mako_raft_log(/*level=*/2, warning.c_str());
   }
 
+  // Only for workers, because a submission can wait for a full queue.
+  void flush_for(Receipt receipt) const {
+    if (outcome(receipt) == Outcome::kPending) host().flush_early(receipt.timestamp);
+  }
+
   // Returns false if this replica does not execute. Throws DeadlineExceeded.
   bool try_enter(Deadline deadline) {
     WorkerState& worker = this_worker();
@@ -426,8 +439,8 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     if (detail::this_caller != nullptr) detail::this_caller->abort();
     detail::Partition& partition = worker.slot->partition;
     partition.set_batch(pending_batch);
-    if (partition.is_flush_due()) partition.flush();
     partition.unlock();
+    partition.flush_if_due();
   }
 
   const DatabaseOptions options_;

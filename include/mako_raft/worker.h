@@ -72,6 +72,14 @@ class Worker {
     return receipt_;
   }
 
+  // Call it when this worker has nothing else to do. Its transactions then become durable without
+  // waiting for DatabaseOptions::flush_interval. It does nothing while an earlier flush of any
+  // worker is still under way. Like `execute`, it can wait for a full queue.
+  void flush() {
+    if (Database::this_worker().is_inside) throw std::runtime_error("a transaction cannot flush");
+    database_.flush_for(Database::last_receipt());
+  }
+
   // That of the last `execute`, also if its function has thrown. An error such as "insufficient
   // funds" rests on reads, so keep it from the client until this receipt is durable.
   std::optional<Receipt> receipt() const { return receipt_; }

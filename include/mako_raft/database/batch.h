@@ -119,6 +119,18 @@ inline void submit_batch(StringAllocator* batch, uint32_t partition) {
   batch->resetMemory();
 }
 
+// Submits one transaction that writes nothing. It moves the watermark as a promise does, but the
+// library calls the host when the watermark has passed it.
+inline void submit_empty_batch(uint64_t timestamp, uint32_t partition) {
+  const auto bits = static_cast<uint32_t>(timestamp);
+  std::string log;
+  append_number(log, bits);
+  append_number(log, uint16_t{0});
+  append_text(log, "");
+  append_number(log, BatchTrailer{bits, static_cast<uint32_t>(mako::getCurrentTimeMillis())});
+  add_log_to_nc(log.data(), static_cast<int>(log.size()), partition, 0);
+}
+
 }  // namespace mako_raft::detail
 
 #endif  // MAKO_RAFT_DATABASE_BATCH_H

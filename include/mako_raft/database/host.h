@@ -112,8 +112,8 @@ class Host : public FailoverHost {
     constexpr std::chrono::milliseconds kIdleInterval(100);
     for (std::chrono::milliseconds pause = flush_interval_; gate_.sleep(pause);) {
       if (gate_.is_open()) flush(id);
-      // Promises move the watermark without a callback.
-      if (id == 0) outcomes_.wake_waiters();
+      // The watermark can pass the first transactions of a log long before the log is delivered.
+      if (id == 0) announce_outcomes();
       const Purger::Progress progress = collect_garbage(id);
       if (progress == Purger::Progress::kBusy) {
         pause = {};
@@ -122,6 +122,16 @@ class Host : public FailoverHost {
         pause = is_idle ? kIdleInterval : flush_interval_;
       }
     }
+  }
+
+  // Flushes all partitions for a worker that has nothing to do after the transaction `timestamp`.
+  // One such flush is under way at a time, so under load the batches fill for a round trip.
+  void flush_early(uint64_t timestamp) {
+    const uint64_t durable = watermark();
+    uint64_t previous = flushed_early_;
+    if (timestamp <= durable || previous > durable) return;
+    if (!flushed_early_.compare_exchange_strong(previous, timestamp)) return;
+    for (Partition& partition : partitions_) partition.request_flush();
   }
 
   uint64_t timestamp(uint32_t partition, const char* data, size_t size) override {
@@ -150,6 +160,7 @@ class Host : public FailoverHost {
 
   void start_executing(uint64_t after, bool is_takeover) override {
     continue_after(std::max<uint64_t>(after, newest_stored_));
+    flushed_early_ = 0;
     epoch_.begin();
     try {
       if (server_) server_->begin_epoch();
@@ -194,6 +205,7 @@ class Host : public FailoverHost {
     keep_rows_so_far();
     // Only now, because an operator may adopt a database whose undo has failed.
     outcomes_.end_leadership(cut, Outcome::kDropped);
+    notifier_.note_outcomes();
   }
 
   // The library has logged the reason. No undo follows.
@@ -249,11 +261,11 @@ class Host : public FailoverHost {
   void flush(uint32_t id) {
     if (id == 0) ask_for_host_format();
     Partition& partition = partitions_[id];
+    if (id != 0 || gate_.has_timestamps()) return partition.request_flush();
     const std::unique_lock<std::mutex> lock(partition, std::try_to_lock);
-    if (!lock) return partition.request_flush();
-    if (!gate_.is_open()) return;
+    if (!lock || !gate_.is_open()) return;
     partition.flush();
-    if (id == 0 && !gate_.has_timestamps()) pass_limit();
+    if (!gate_.has_timestamps()) pass_limit();
   }
 
   // The first marker waits until every member can read it.
@@ -333,12 +345,17 @@ class Host : public FailoverHost {
     if (outcomes_.leadership() == 0) return;
     keep_rows_so_far();
     outcomes_.end_leadership(0, Outcome::kUnknown);
+    notifier_.note_outcomes();
+  }
+
+  void announce_outcomes() {
+    outcomes_.wake_waiters();
+    notifier_.note_outcomes();
   }
 
   void note_watermark(const CommittedLog& own) {
     if (own.cut == MAKO_RAFT_NO_CUT) outcomes_.note_durable(own.timestamp);
-    outcomes_.wake_waiters();
-    notifier_.note_outcomes();
+    announce_outcomes();
     // With only the edits of version 0.3.0, Mako frees the row versions below this.
     sync_util::sync_logger::setSingleWatermark(static_cast<uint32_t>(watermark()));
   }
@@ -385,6 +402,8 @@ class Host : public FailoverHost {
   std::atomic<bool> is_wide_{false};
   std::atomic<uint64_t> newest_stored_{0};
   std::atomic<uint64_t> undo_floor_{0};
+  // The transaction for which the last early flush was made.
+  std::atomic<uint64_t> flushed_early_{0};
   std::atomic<bool> may_mark_{false};
   // Only the timer of partition 0 uses it.
   Clock::time_point next_format_question_;

@@ -48,8 +48,8 @@ using StateCallback = std::function<void(const DatabaseState&)>;
 namespace detail {
 
 // Callbacks have their own thread, so they run with no lock held, and cannot hold up replay or an
-// undo. The host's callbacks wake it. The library has none for a committed promise or for news of
-// other replicas, so the thread also looks at intervals.
+// undo. The host's callbacks wake it. The library has none for news of other replicas, so the
+// thread also reads the state at intervals.
 class Notifier {
  public:
   explicit Notifier(Outcomes& outcomes) : outcomes_(outcomes) {}
@@ -81,9 +81,8 @@ class Notifier {
       lock.unlock();
       return callback(outcomes_.of(receipt));
     }
-    const auto added =
-        awaited_.emplace(std::pair(receipt.leadership, receipt.timestamp), std::move(callback));
-    if (added == awaited_.begin()) wake(lock);
+    awaited_.emplace(std::pair(receipt.leadership, receipt.timestamp), std::move(callback));
+    if (oldest_outcome() != Outcome::kPending) wake(lock);
   }
 
   // Returns false after the stop.
@@ -96,9 +95,10 @@ class Notifier {
     return true;
   }
 
+  // Call it when outcomes may have become final.
   void note_outcomes() {
     std::unique_lock<std::mutex> lock(mutex_);
-    if (!awaited_.empty()) wake(lock);
+    if (oldest_outcome() != Outcome::kPending) wake(lock);
   }
 
   void note_state() {
@@ -111,8 +111,6 @@ class Notifier {
   using Clock = std::chrono::steady_clock;
   enum class Phase { kNew, kRunning, kStopping };
 
-  // This one applies only while an outcome is awaited.
-  static constexpr std::chrono::microseconds kOutcomeInterval{500};
   static constexpr std::chrono::milliseconds kStateInterval{20};
 
   void wake(std::unique_lock<std::mutex>& lock) {
@@ -125,8 +123,7 @@ class Notifier {
     is_this_thread_ = true;
     for (bool is_last = false; !is_last;) {
       std::unique_lock<std::mutex> lock(mutex_);
-      woken_.wait_until(lock, awaited_.empty() ? state_due_ : Clock::now() + kOutcomeInterval,
-                        [this] { return is_woken_; });
+      woken_.wait_until(lock, state_due_, [this] { return is_woken_; });
       is_woken_ = false;
       is_last = phase_ == Phase::kStopping;
       const bool is_state_due = is_last || Clock::now() >= state_due_;
@@ -139,14 +136,19 @@ class Notifier {
     }
   }
 
-  // Outcomes become final in the order of their receipts.
+  // Outcomes become final in the order of their receipts. It is kPending if none is awaited.
+  Outcome oldest_outcome() {
+    if (awaited_.empty()) return Outcome::kPending;
+    const auto [leadership, timestamp] = awaited_.begin()->first;
+    return outcomes_.of({leadership, timestamp});
+  }
+
   std::vector<std::pair<OutcomeCallback, Outcome>> take_decided() {
     std::vector<std::pair<OutcomeCallback, Outcome>> decided;
-    for (auto oldest = awaited_.begin(); oldest != awaited_.end();
-         oldest = awaited_.erase(oldest)) {
-      const Outcome outcome = outcomes_.of({oldest->first.first, oldest->first.second});
-      if (outcome == Outcome::kPending) break;
-      decided.emplace_back(std::move(oldest->second), outcome);
+    for (Outcome outcome = oldest_outcome(); outcome != Outcome::kPending;
+         outcome = oldest_outcome()) {
+      decided.emplace_back(std::move(awaited_.begin()->second), outcome);
+      awaited_.erase(awaited_.begin());
     }
     return decided;
   }

@@ -2,6 +2,7 @@
 #ifndef MAKO_RAFT_DATABASE_PARTITION_H
 #define MAKO_RAFT_DATABASE_PARTITION_H
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -37,9 +38,23 @@ class alignas(64) Partition : public std::mutex {
   // Those of the worker's transactions and its helpers'. Needs no lock.
   RetiredVersions& retired_versions() { return retired_; }
 
-  // The worker was busy when its timer came, and should flush after its transaction. Needs no lock.
-  void request_flush() { is_flush_due_.store(true, std::memory_order_relaxed); }
-  bool is_flush_due() const { return is_flush_due_.load(std::memory_order_relaxed); }
+  // Flushes now, or else leaves that to the holder of the lock. Call it without the lock.
+  void request_flush() {
+    is_flush_due_ = true;
+    flush_if_due();
+  }
+
+  // Call it after unlocking, so that no request is missed. A stop flushes by itself.
+  void flush_if_due() {
+    while (is_flush_due_ && try_lock()) {
+      const std::lock_guard<std::mutex> guard(*this, std::adopt_lock);
+      if (!gate_.is_open()) return;
+      flush();
+    }
+  }
+
+  // The worker has committed a transaction.
+  void note_receipt(uint64_t timestamp) { newest_receipt_ = timestamp; }
 
   // Null once the worker's thread is about to end, which destroys the batch.
   void set_batch(StringAllocator* batch) { batch_ = batch; }
@@ -49,8 +64,13 @@ class alignas(64) Partition : public std::mutex {
 
   // Submits the batch, and lets the watermark pass everything that other workers have executed.
   void flush() {
-    is_flush_due_.store(false, std::memory_order_relaxed);
+    is_flush_due_ = false;
     submit_batch(batch_, id_);
+    // Outcomes are announced when a log is delivered, so a read needs one too.
+    const uint64_t receipt = std::exchange(newest_receipt_, 0);
+    if (receipt > std::max(newest_batch_.load(), submitted_) && gate_.is_open()) {
+      submit_empty_batch(receipt, id_);
+    }
     if (flush_hook_) flush_hook_();
     // The last promises of an epoch may have been lost.
     if (std::exchange(flushed_epoch_, epoch_.number()) != epoch_.number()) submitted_ = 0;
@@ -62,6 +82,7 @@ class alignas(64) Partition : public std::mutex {
   // where a batch promises nothing, helpers call it without the lock.
   void note_batch(std::string_view batch, uint64_t newest_timestamp, bool keeps_it) {
     if (!epoch_.cluster()) submitted_ = newest_timestamp;
+    newest_batch_ = newest_timestamp;
     KeptBatch kept = {newest_timestamp, batch.size(), std::string(keeps_it ? batch : "")};
     const std::lock_guard<std::mutex> guard(kept_mutex_);
     gate_.add_pending(batch.size());
@@ -96,6 +117,9 @@ class alignas(64) Partition : public std::mutex {
   std::function<void()> flush_hook_;
   // The newest timestamp of a batch or a promise.
   uint64_t submitted_ = 0;
+  std::atomic<uint64_t> newest_batch_{0};
+  // Since the last flush.
+  uint64_t newest_receipt_ = 0;
   uint64_t flushed_epoch_ = 0;
   std::mutex kept_mutex_;
   std::deque<KeptBatch> kept_;

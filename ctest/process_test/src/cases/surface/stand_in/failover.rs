@@ -12,6 +12,7 @@ use crate::terminals::{others, Terminals, ALL};
 
 cases! {
     a_worker_executes_on_a_stand_in,
+    an_idle_worker_needs_no_timer_on_a_stand_in,
     dbtest_header_failover_on_a_stand_in,
     a_stand_in_passes_the_narrow_limit_once_every_member_is_wide,
     the_example_bank_keeps_its_durable_transactions_on_a_stand_in,
@@ -29,12 +30,20 @@ pub(super) const WIDE: &str = "mako_dbtest";
 const NARROW: &str = "mako_dbtest_narrow";
 
 fn a_worker_executes_on_a_stand_in() {
+    run_worker_tests(&[]);
+}
+
+fn an_idle_worker_needs_no_timer_on_a_stand_in() {
+    run_worker_tests(&[("WORKER_WITHOUT_TIMERS", "1")]);
+}
+
+fn run_worker_tests(variables: &[(&str, &str)]) {
     let mut shard = Terminals::create();
     // All its tests run within this time, and one that fails may first wait for 30 seconds.
     shard.set_timeout(Duration::from_secs(100));
     shard.configure(1, 2);
     let mut command = shard.command(0, programs::path("mako_worker"));
-    command.args([shard[0].name(), "shard.yml", "unused.yml"]);
+    command.args([shard[0].name(), "shard.yml", "unused.yml"]).envs(variables.iter().copied());
     shard[0].start(&command);
     shard.shut_down(0);
 }
