@@ -85,8 +85,6 @@ class EventLoop {
   }
 
   void run_posted() {
-    eventfd_t count = 0;
-    eventfd_read(wakeup_.get(), &count);
     std::unique_lock lock(mutex_);
     const std::vector<std::function<void()>> tasks = std::exchange(tasks_, {});
     lock.unlock();
@@ -94,9 +92,17 @@ class EventLoop {
   }
 
  private:
-  Owned<event_base> base_ = own(event_base_new(), event_base_free);
+  static Owned<event_base> new_base() {
+    const Owned<event_config> config = own(event_config_new(), event_config_free);
+    event_config_require_features(config.get(), EV_FEATURE_ET);
+    return own(event_base_new_with_config(config.get()), event_base_free);
+  }
+
+  Owned<event_base> base_ = new_base();
   Descriptor wakeup_{eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)};
-  Event woken_{base(), wakeup_.get(), EV_READ | EV_PERSIST, [this](short) { run_posted(); }};
+  // Each write is an edge, so no system call has to reset the counter.
+  Event woken_{base(), wakeup_.get(), EV_READ | EV_PERSIST | EV_ET,
+               [this](short) { run_posted(); }};
   std::mutex mutex_;
   std::vector<std::function<void()>> tasks_;
 };
