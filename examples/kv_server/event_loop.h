@@ -51,6 +51,9 @@ class Event {
   void start() { event_add(event_.get(), nullptr); }
   void stop() { event_del(event_.get()); }
 
+  // Calls the callback once in this turn of the loop, after the events that are ready now.
+  void activate() { event_active(event_.get(), EV_TIMEOUT, 0); }
+
   // A timeout that is already running is not extended.
   void start(std::chrono::milliseconds timeout) {
     const timeval limit{timeout.count() / 1000, timeout.count() % 1000 * 1000};

@@ -21,6 +21,19 @@ using mako_raft::ShardResult;
 constexpr std::chrono::seconds kBarrierTimeout{60};
 // While the sweep is behind, it removes more than this many keys from a range.
 constexpr size_t kWritesPerRange = Keyspace::kMaxScanKeys / 4;
+// Batches share a log up to this size.
+constexpr size_t kSharedLogBytes = 32 << 10;
+
+// A batch that is waiting for the result of its log.
+struct Waiter {
+  size_t transactions;
+  Store::Done done;
+};
+
+struct Log {
+  std::string batches;
+  std::vector<Waiter> waiters;
+};
 
 Transaction sweep_from(uint64_t cursor) {
   Transaction transaction;
@@ -28,16 +41,17 @@ Transaction sweep_from(uint64_t cursor) {
   return transaction;
 }
 
-Outcome outcome_of(std::string_view response) {
+Outcome take_replies(Reader& response, size_t transactions) {
   Outcome outcome;
-  for (Reader reader(response); !reader.at_end();) outcome.replies.emplace_back(reader.string());
+  outcome.replies.reserve(transactions);
+  while (outcome.replies.size() < transactions && !response.at_end()) {
+    outcome.replies.emplace_back(response.string());
+  }
   return outcome;
 }
 
-Outcome outcome_of(const ShardResult& result) {
+Outcome outcome_of_failure(const ShardResult& result) {
   switch (result.status) {
-    case MAKO_RAFT_OK:
-      return outcome_of(result.response);
     case MAKO_RAFT_NOT_LEADER:
     case MAKO_RAFT_LOST:
     case MAKO_RAFT_UNAVAILABLE:
@@ -47,6 +61,22 @@ Outcome outcome_of(const ShardResult& result) {
       return {{resp::error("ERR " + result.error)}};
     default:
       return {{}, true};
+  }
+}
+
+void complete(const std::vector<Waiter>& waiters, const ShardResult& result) {
+  Reader response(result.response);
+  std::vector<Outcome> outcomes;
+  outcomes.reserve(waiters.size());
+  for (const Waiter& waiter : waiters) {
+    outcomes.push_back(result.is_ok() ? take_replies(response, waiter.transactions)
+                                      : outcome_of_failure(result));
+  }
+  // A log that reads much leaves out its last batches. They come first in the next one.
+  for (const bool has_replies : {false, true}) {
+    for (size_t i = 0; i < waiters.size(); ++i) {
+      if (outcomes[i].replies.empty() != has_replies) waiters[i].done(outcomes[i]);
+    }
   }
 }
 
@@ -63,27 +93,30 @@ Topology topology_of(const mako_raft::ShardState& state, const std::string& proc
   return {state.is_leader, 0, {replicas}};
 }
 
-// A batch that writes is one log. One that only reads waits for a read barrier instead.
+// The batches that write in one turn of the loop share a log. A batch that only reads waits for a
+// read barrier instead.
 class ShardStore : public Store {
  public:
   ShardStore(EventLoop& loop, const std::string& process, const std::vector<std::string>& files,
              const std::string& address)
       : loop_(loop),
         process_(process),
+        end_of_turn_(loop.base(), -1, 0, [this](short) { submit_logs(); }),
         shard_(process, files, ShardDatabase::callbacks(database_)) {
     shard_.publish(address);
   }
 
   void execute(const std::vector<Transaction>& batch, Done done) override {
     std::string bytes = ShardDatabase::encode(batch);
+    Waiter waiter{batch.size(), std::move(done)};
     if (has_writes(batch)) {
       for (const Transaction& transaction : batch) unswept_writes_ += transaction.requests.size();
-      return write(std::move(bytes), std::move(done));
+      return write(bytes, std::move(waiter));
     }
     after(shard_.read_barrier(kBarrierTimeout),
-          [this, bytes = std::move(bytes), done = std::move(done)](const ShardResult& barrier) {
-            if (!barrier.is_ok()) return done(outcome_of(barrier));
-            read(bytes, done);
+          [this, bytes = std::move(bytes), waiter = std::move(waiter)](const ShardResult& barrier) {
+            if (!barrier.is_ok()) return waiter.done(outcome_of_failure(barrier));
+            read(bytes, waiter);
           });
   }
 
@@ -112,39 +145,52 @@ class ShardStore : public Store {
     watch_state(0);
   }
 
-  void shut_down() override { shard_.shutdown(); }
+  void shut_down() override {
+    submit_logs();
+    shard_.shutdown();
+  }
 
  private:
   // Removes about as many keys as `writes` requests may have given a deadline, before any later
   // batch. Each range is a log, because the rest of a log is left out after it has read 1 MiB.
   void catch_up_on_sweep(size_t writes) {
     for (; writes >= kWritesPerRange; writes -= kWritesPerRange) {
-      write(ShardDatabase::encode({sweep_from(random_())}), [](const Outcome&) {});
+      add_log().batches = ShardDatabase::encode({sweep_from(random_())});
     }
   }
 
-  void read(const std::string& batch, const Done& done) {
+  void read(const std::string& batch, const Waiter& waiter) {
     const auto response = database_->read(ShardDatabase::log_of(wall_clock(), batch));
-    if (!response) return write(batch, done);
-    done(outcome_of(*response));
+    if (!response) return write(batch, waiter);
+    Reader replies(*response);
+    waiter.done(take_replies(replies, waiter.transactions));
   }
 
-  void write(std::string batch, Done done) {
-    writes_.emplace_back(std::move(batch), std::move(done));
-    if (writes_.size() == 1) submit_writes();
+  void write(const std::string& batch, Waiter waiter) {
+    // A log without waiters is a sweep, whose reply would be taken for that of this batch.
+    const bool shares = !logs_.empty() && !logs_.back().waiters.empty() &&
+                        logs_.back().batches.size() + batch.size() <= kSharedLogBytes;
+    Log& log = shares ? logs_.back() : add_log();
+    log.batches += batch;
+    log.waiters.push_back(std::move(waiter));
   }
 
-  // Batches wait for a full queue in order, so that small ones cannot starve a large one.
-  void submit_writes() {
-    for (; !writes_.empty(); writes_.pop_front()) {
-      const std::string log = ShardDatabase::log_of(wall_clock(), writes_.front().first);
+  Log& add_log() {
+    if (logs_.empty()) end_of_turn_.activate();
+    return logs_.emplace_back();
+  }
+
+  // Logs wait for a full queue in order, so that small ones cannot starve a large one.
+  void submit_logs() {
+    for (; !logs_.empty(); logs_.pop_front()) {
+      const std::string log = ShardDatabase::log_of(wall_clock(), logs_.front().batches);
       mako_raft::Pending receipt = shard_.try_submit(0, log);
       if (receipt.refusal() == MAKO_RAFT_QUEUE_FULL) {
-        after(shard_.watch_queue(0, log.size()), [this](const ShardResult&) { submit_writes(); });
+        after(shard_.watch_queue(0, log.size()), [this](const ShardResult&) { submit_logs(); });
         return;
       }
-      after(std::move(receipt), [done = std::move(writes_.front().second)](
-                                    const ShardResult& result) { done(outcome_of(result)); });
+      after(std::move(receipt), [waiters = std::move(logs_.front().waiters)](
+                                    const ShardResult& result) { complete(waiters, result); });
     }
   }
 
@@ -170,12 +216,13 @@ class ShardStore : public Store {
 
   EventLoop& loop_;
   const std::string process_;
+  Event end_of_turn_;
   std::function<void(Topology)> changed_;
   // The requests in batches that write, since the last sweep.
   size_t unswept_writes_ = 0;
   std::mt19937_64 random_{std::random_device{}()};
   // At most one for each connection, and those of one sweep.
-  std::deque<std::pair<std::string, Done>> writes_;
+  std::deque<Log> logs_;
   const std::shared_ptr<ShardDatabase> database_ = std::make_shared<ShardDatabase>();
   mako_raft::Shard shard_;
 };
