@@ -65,7 +65,7 @@ void execute(const std::vector<kv::Request>& requests, const std::string& passwo
   bool knows_password = password.empty();
   int64_t now = 1'000'000;
   for (const kv::Request& request : requests) {
-    require(!request.empty() && kv::size_of({{request}}) <= kMaxRequestBytes, "the size limit");
+    require(!request.empty() && kv::size_of(request) <= kMaxRequestBytes, "the size limit");
     knows_password |= std::count(request.begin(), request.end(), password) > 0;
     const kv::Session::Action action = session.handle(request, topology);
     if (const auto* reply = std::get_if<std::string>(&action)) require_one_reply(*reply);

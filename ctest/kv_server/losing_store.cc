@@ -10,8 +10,11 @@ class LosingStore : public Store {
  public:
   explicit LosingStore(EventLoop& loop) : loop_(loop) {}
 
-  void execute(const std::vector<Transaction>& batch, Done done) override {
-    const std::string& script = batch.at(0).requests.at(0).at(1);
+  void execute(const Batch& batch, Done done) override {
+    Reader reader(batch.bytes());
+    Transaction first;
+    Batch::decode(reader, first);
+    const std::string& script = first.requests.at(0).at(1);
     Outcome outcome;
     if (turn_ < script.size()) {
       outcome.has_lost_conflicts = script[turn_++] == 'c';

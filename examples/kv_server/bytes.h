@@ -10,14 +10,21 @@
 namespace kv {
 
 // Big-endian, so that the bytes sort like the numbers.
-inline std::string encode_number(uint64_t value, size_t width) {
-  std::string bytes(width, '\0');
+inline void append_number(std::string& output, uint64_t value, size_t width) {
+  char bytes[sizeof value];
   for (size_t i = width; i-- > 0; value >>= 8) bytes[i] = static_cast<char>(value);
+  output.append(bytes, width);
+}
+
+inline std::string encode_number(uint64_t value, size_t width) {
+  std::string bytes;
+  append_number(bytes, value, width);
   return bytes;
 }
 
 inline void append_string(std::string& output, std::string_view bytes) {
-  output.append(encode_number(bytes.size(), 4)).append(bytes);
+  append_number(output, bytes.size(), 4);
+  output.append(bytes);
 }
 
 class Reader {

@@ -321,12 +321,10 @@ std::vector<std::string> keys_to_read(const Transaction& transaction) {
   return keys;
 }
 
-bool has_writes(const std::vector<Transaction>& transactions) {
-  for (const Transaction& transaction : transactions) {
-    for (const Request& request : transaction.requests) {
-      const Command* const command = find_command(request[0]);
-      if (command && command->kind == Command::kWrite) return true;
-    }
+bool has_writes(const Transaction& transaction) {
+  for (const Request& request : transaction.requests) {
+    const Command* const command = find_command(request[0]);
+    if (command && command->kind == Command::kWrite) return true;
   }
   return false;
 }

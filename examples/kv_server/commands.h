@@ -47,8 +47,8 @@ const Command* find_command(std::string_view name);
 std::string execute(const Transaction& transaction, Keyspace& keys);
 // The keys that `execute` reads if no command fails, apart from those of a scan.
 std::vector<std::string> keys_to_read(const Transaction& transaction);
-// Whether the transactions write anything but the removal of overdue keys.
-bool has_writes(const std::vector<Transaction>& transactions);
+// Whether the transaction writes anything but the removal of overdue keys.
+bool has_writes(const Transaction& transaction);
 // Answers PING and ECHO.
 std::string echo(const Request& request);
 

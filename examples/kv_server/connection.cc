@@ -95,7 +95,7 @@ void Connection::take_requests() {
   std::string_view rest = input_;
   try {
     while (phase_ == Phase::kOpen && !wants_slots_ && batch_.size() < kBatchTransactions &&
-           batch_bytes_ < kBatchBytes && !is_output_full()) {
+           batch_.bytes().size() + later_bytes_ < kBatchBytes && !is_output_full()) {
       std::optional<Request> request = parser_.parse(rest, session_.max_request_bytes());
       if (!request) {
         if (has_input_ended_) phase_ = Phase::kFinishing;
@@ -112,8 +112,7 @@ void Connection::take_requests() {
 
 void Connection::take(Session::Action action) {
   if (auto* const transaction = std::get_if<Transaction>(&action)) {
-    batch_bytes_ += size_of(*transaction);
-    batch_.push_back(std::move(*transaction));
+    batch_.add(*transaction);
     later_replies_.emplace_back();
   } else if (const auto* const bytes = std::get_if<std::string>(&action)) {
     reply(*bytes);
@@ -150,7 +149,7 @@ void Connection::complete(const Outcome& outcome) {
   // The timer may have answered the batch already.
   if (!std::exchange(is_executing_, false)) return;
   answer(outcome.replies);
-  if (outcome.is_rest_unknown && has_writes(batch_)) refuse_batch(unknown_outcome);
+  if (outcome.is_rest_unknown && batch_.writes() > 0) refuse_batch(unknown_outcome);
   lost_turns_ = outcome.has_lost_conflicts ? lost_turns_ + 1 : 0;
   if (lost_turns_ == kMaxLostTurns) refuse_batch(lost_conflicts);
   advance();
@@ -161,7 +160,7 @@ void Connection::time_out() {
   has_given_up_ = true;
   if (std::exchange(is_executing_, false)) {
     is_fenced_ = true;
-    if (has_writes(batch_)) refuse_batch(unknown_outcome);
+    if (batch_.writes() > 0) refuse_batch(unknown_outcome);
   }
   advance();
 }
@@ -171,11 +170,11 @@ void Connection::answer(const std::vector<std::string>& replies) {
   std::string bytes;
   for (size_t i = 0; i < replies.size(); ++i) {
     bytes.append(replies[i]).append(later_replies_[i]);
-    batch_bytes_ -= size_of(batch_[i]) + later_replies_[i].size();
+    later_bytes_ -= later_replies_[i].size();
   }
   evbuffer_add(output_.get(), bytes.data(), bytes.size());
   const auto count = static_cast<ptrdiff_t>(replies.size());
-  batch_.erase(batch_.begin(), batch_.begin() + count);
+  batch_.remove_first(replies.size());
   later_replies_.erase(later_replies_.begin(), later_replies_.begin() + count);
 }
 
@@ -183,7 +182,11 @@ void Connection::refuse_batch(const std::function<std::string(const Transaction&
   is_fenced_ = true;
   std::vector<std::string> replies;
   replies.reserve(batch_.size());
-  for (const Transaction& transaction : batch_) replies.push_back(error(transaction));
+  Transaction transaction;
+  for (Reader reader(batch_.bytes()); !reader.at_end();) {
+    Batch::decode(reader, transaction);
+    replies.push_back(error(transaction));
+  }
   answer(replies);
 }
 
@@ -193,7 +196,7 @@ void Connection::reply(const std::string& bytes) {
     evbuffer_add(output_.get(), bytes.data(), bytes.size());
   } else {
     later_replies_.back() += bytes;
-    batch_bytes_ += bytes.size();
+    later_bytes_ += bytes.size();
   }
 }
 

@@ -73,11 +73,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
   Session session_;
   Owned<evbuffer> output_ = own(evbuffer_new(), evbuffer_free);
 
-  std::vector<Transaction> batch_;
+  Batch batch_;
   // For each transaction of the batch, the finished replies that follow its own.
   std::vector<std::string> later_replies_;
-  // The total size of both vectors.
-  size_t batch_bytes_ = 0;
+  size_t later_bytes_ = 0;
   // CLUSTER SLOTS follows the batch.
   bool wants_slots_ = false;
   bool is_executing_ = false;

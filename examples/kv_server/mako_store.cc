@@ -95,7 +95,7 @@ class MakoStore : public Store {
     if (!threads_.empty()) stop();
   }
 
-  void execute(const std::vector<Transaction>& batch, Done done) override {
+  void execute(const Batch& batch, Done done) override {
     jobs_.push([this, batch, done = std::move(done)](MakoWorker& worker) {
       std::vector<HeldReply> held = worker.execute(batch);
       if (held.empty()) {

@@ -79,13 +79,15 @@ class MakoRows : public Rows {
 MakoWorker::MakoWorker(mako_raft::Database& database, const std::vector<mako_raft::Table*>& tables)
     : worker_(database), tables_(tables) {}
 
-std::vector<HeldReply> MakoWorker::execute(const std::vector<Transaction>& batch) {
+std::vector<HeldReply> MakoWorker::execute(const Batch& batch) {
   const Clock::time_point start = Clock::now();
   const mako_raft::Deadline deadline = start + kTurn;
   std::vector<HeldReply> replies;
   std::optional<mako_raft::Receipt> receipt;
   size_t batch_bytes = 0;
-  for (const Transaction& transaction : batch) {
+  Transaction transaction;
+  for (Reader reader(batch.bytes()); !reader.at_end();) {
+    Batch::decode(reader, transaction);
     std::string reply;
     size_t bytes_read = 0;
     const auto attempt = [&](Txn& txn) {

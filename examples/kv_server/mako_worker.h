@@ -27,7 +27,7 @@ class MakoWorker {
   MakoWorker(mako_raft::Database& database, const std::vector<mako_raft::Table*>& tables);
 
   // Executes the first transactions of the batch, in one leadership. The others have no effect.
-  std::vector<HeldReply> execute(const std::vector<Transaction>& batch);
+  std::vector<HeldReply> execute(const Batch& batch);
   // Whether a conflict was why `execute` has returned no reply.
   bool has_lost_conflict() const { return worker_.has_lost_conflict(); }
   // Submits what has been executed. Call it before waiting for more work.

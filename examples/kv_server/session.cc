@@ -5,12 +5,6 @@
 namespace kv {
 namespace {
 
-size_t size_of(const Request& request) {
-  size_t bytes = 0;
-  for (const std::string& argument : request) bytes += kArgumentOverhead + argument.size();
-  return bytes;
-}
-
 // The time does not depend on where the first difference is.
 bool is_password(const std::string& guess, const std::string& password) {
   size_t difference = guess.size() ^ password.size();
@@ -20,9 +14,9 @@ bool is_password(const std::string& guess, const std::string& password) {
 
 }  // namespace
 
-size_t size_of(const Transaction& transaction) {
+size_t size_of(const Request& request) {
   size_t bytes = 0;
-  for (const Request& request : transaction.requests) bytes += size_of(request);
+  for (const std::string& argument : request) bytes += kArgumentOverhead + argument.size();
   return bytes;
 }
 

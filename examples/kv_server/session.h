@@ -9,8 +9,8 @@
 
 namespace kv {
 
-// The memory that a transaction takes, as the parser counts it.
-size_t size_of(const Transaction& transaction);
+// The memory that a request takes, as the parser counts it.
+size_t size_of(const Request& request);
 
 class Session {
  public:

@@ -5,7 +5,7 @@
 
 #include <mutex>
 
-#include "commands.h"
+#include "batch.h"
 #include "memory_table.h"
 
 namespace kv {
@@ -14,19 +14,6 @@ namespace kv {
 // each transaction that was executed. A snapshot is the format, followed by keys and values.
 class ShardDatabase {
  public:
-  static std::string encode(const std::vector<Transaction>& batch) {
-    std::string bytes;
-    for (const Transaction& transaction : batch) {
-      bytes += encode_number(transaction.is_multi, 1);
-      bytes += encode_number(transaction.requests.size(), 4);
-      for (const Request& request : transaction.requests) {
-        bytes += encode_number(request.size(), 4);
-        for (const std::string& argument : request) append_string(bytes, argument);
-      }
-    }
-    return bytes;
-  }
-
   static std::string log_of(int64_t now, const std::string& batch) {
     return encode_number(kFormat, 1) + encode_number(now, 8) + batch;
   }
@@ -75,16 +62,6 @@ class ShardDatabase {
     throw std::runtime_error("the data is from a later version of kv_server, or another program");
   }
 
-  // Reuses the memory of the last transaction.
-  static void decode(Reader& reader, Transaction& transaction) {
-    transaction.is_multi = reader.number(1) != 0;
-    transaction.requests.resize(reader.number(4));
-    for (Request& request : transaction.requests) {
-      request.resize(reader.number(4));
-      for (std::string& argument : request) argument = reader.string();
-    }
-  }
-
   std::string run(std::string_view log, MemoryTransaction::Access access) {
     Reader reader(log);
     check_format(reader.number(1));
@@ -92,7 +69,7 @@ class ShardDatabase {
     std::string response;
     Transaction transaction;
     for (size_t bytes_read = 0; !reader.at_end() && bytes_read < kBatchReadBytes;) {
-      decode(reader, transaction);
+      Batch::decode(reader, transaction);
       const std::lock_guard lock(mutex_);
       MemoryTransaction rows(table_, access);
       Keyspace keys(rows, now);

@@ -35,10 +35,10 @@ struct Log {
   std::vector<Waiter> waiters;
 };
 
-Transaction sweep_from(uint64_t cursor) {
-  Transaction transaction;
-  transaction.requests.push_back({"sweep", std::to_string(cursor)});
-  return transaction;
+Batch sweep_from(const std::vector<uint64_t>& cursors) {
+  Batch batch;
+  for (const uint64_t cursor : cursors) batch.add({{Request{"sweep", std::to_string(cursor)}}});
+  return batch;
 }
 
 Outcome take_replies(Reader& response, size_t transactions) {
@@ -106,25 +106,21 @@ class ShardStore : public Store {
     shard_.publish(address);
   }
 
-  void execute(const std::vector<Transaction>& batch, Done done) override {
-    std::string bytes = ShardDatabase::encode(batch);
+  void execute(const Batch& batch, Done done) override {
     Waiter waiter{batch.size(), std::move(done)};
-    if (has_writes(batch)) {
-      for (const Transaction& transaction : batch) unswept_writes_ += transaction.requests.size();
-      return write(bytes, std::move(waiter));
+    if (const size_t writes = batch.writes(); writes > 0) {
+      unswept_writes_ += writes;
+      return write(batch.bytes(), std::move(waiter));
     }
     after(shard_.read_barrier(kBarrierTimeout),
-          [this, bytes = std::move(bytes), waiter = std::move(waiter)](const ShardResult& barrier) {
+          [this, bytes = batch.bytes(), waiter = std::move(waiter)](const ShardResult& barrier) {
             if (!barrier.is_ok()) return waiter.done(outcome_of_failure(barrier));
             read(bytes, waiter);
           });
   }
 
   void sweep(const std::vector<uint64_t>& cursors, SweepDone done) override {
-    std::vector<Transaction> batch;
-    batch.reserve(cursors.size());
-    for (const uint64_t cursor : cursors) batch.push_back(sweep_from(cursor));
-    execute(batch, [this, cursors, done = std::move(done)](const Outcome& outcome) {
+    execute(sweep_from(cursors), [this, cursors, done = std::move(done)](const Outcome& outcome) {
       std::vector<Swept> ranges;
       size_t removed = 0;
       for (const std::string& reply : outcome.replies) {
@@ -155,7 +151,7 @@ class ShardStore : public Store {
   // batch. Each range is a log, because the rest of a log is left out after it has read 1 MiB.
   void catch_up_on_sweep(size_t writes) {
     for (; writes >= kWritesPerRange; writes -= kWritesPerRange) {
-      add_log().batches = ShardDatabase::encode({sweep_from(random_())});
+      add_log().batches = sweep_from({random_()}).bytes();
     }
   }
 
@@ -218,7 +214,7 @@ class ShardStore : public Store {
   const std::string process_;
   Event end_of_turn_;
   std::function<void(Topology)> changed_;
-  // The requests in batches that write, since the last sweep.
+  // The requests in transactions that write, since the last sweep.
   size_t unswept_writes_ = 0;
   std::mt19937_64 random_{std::random_device{}()};
   // At most one for each connection, and those of one sweep.

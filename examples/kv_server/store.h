@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "commands.h"
+#include "batch.h"
 
 namespace kv {
 
@@ -61,7 +61,7 @@ class Store {
 
   virtual ~Store() = default;
   // Executes the transactions in order, and calls `done` once, in a later turn of the loop.
-  virtual void execute(const std::vector<Transaction>& batch, Done done) = 0;
+  virtual void execute(const Batch& batch, Done done) = 0;
   // Looks at about Keyspace::kMaxScanKeys keys of this shard from each cursor on, and removes the
   // overdue ones. It calls `done` in the same way, with the results for the first cursors.
   virtual void sweep(const std::vector<uint64_t>& cursors, SweepDone done) = 0;

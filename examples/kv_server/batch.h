@@ -1,0 +1,69 @@
+// Transactions in the encoding of a log, which takes no allocation for each of them.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "bytes.h"
+#include "commands.h"
+
+namespace kv {
+
+class Batch {
+ public:
+  // Reads the next transaction of bytes(), and reuses the memory of the last one.
+  static void decode(Reader& reader, Transaction& transaction) {
+    transaction.is_multi = reader.number(1) != 0;
+    transaction.requests.resize(reader.number(4));
+    for (Request& request : transaction.requests) {
+      request.resize(reader.number(4));
+      for (std::string& argument : request) argument = reader.string();
+    }
+  }
+
+  const std::string& bytes() const { return bytes_; }
+  size_t size() const { return items_.size(); }
+  bool empty() const { return items_.empty(); }
+
+  // The number of requests in the transactions that write.
+  size_t writes() const {
+    size_t total = 0;
+    for (const Item& item : items_) total += item.writes;
+    return total;
+  }
+
+  void add(const Transaction& transaction) {
+    const size_t start = bytes_.size();
+    append_number(bytes_, transaction.is_multi, 1);
+    append_number(bytes_, transaction.requests.size(), 4);
+    for (const Request& request : transaction.requests) {
+      append_number(bytes_, request.size(), 4);
+      for (const std::string& argument : request) append_string(bytes_, argument);
+    }
+    const size_t writes = has_writes(transaction) ? transaction.requests.size() : 0;
+    items_.push_back({bytes_.size() - start, writes});
+  }
+
+  void remove_first(size_t count) {
+    size_t length = 0;
+    for (size_t i = 0; i < count; ++i) length += items_[i].length;
+    items_.erase(items_.begin(), items_.begin() + static_cast<ptrdiff_t>(count));
+    bytes_.erase(0, length);
+    if (bytes_.capacity() > kKeptBytes) bytes_.shrink_to_fit();
+  }
+
+ private:
+  struct Item {
+    size_t length;
+    size_t writes;
+  };
+
+  // An idle connection does not keep the memory of a large request.
+  static constexpr size_t kKeptBytes = 64 << 10;
+
+  std::string bytes_;
+  std::vector<Item> items_;
+};
+
+}  // namespace kv
