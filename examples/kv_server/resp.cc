@@ -10,24 +10,27 @@ std::optional<Request> Parser::parse(std::string_view& input, size_t max_bytes) 
   while (!input.empty()) {
     if (missing_bytes_ > 0) {
       const size_t taken = std::min(missing_bytes_, input.size());
-      std::string& argument = request_.back().append(input, 0, taken);
+      std::string& argument = request_.back().append(input.substr(0, taken));
       input.remove_prefix(taken);
       missing_bytes_ -= taken;
       if (missing_bytes_ > 0) break;
-      if (argument.compare(argument.size() - 2, 2, "\r\n") != 0) {
+      if (std::string_view(argument).substr(argument.size() - 2) != "\r\n") {
         throw ProtocolError("an argument does not have its stated length");
       }
-      argument.resize(argument.size() - 2);
+      argument.erase(argument.size() - 2);
       --missing_arguments_;
     } else {
       const size_t end = std::min(input.find('\n'), input.size());
       if (line_.size() + end > kMaxLineBytes) throw ProtocolError("a line exceeds 64 KiB");
-      line_.append(input, 0, end);
+      std::string_view line = input.substr(0, end);
       input.remove_prefix(end);
+      // Only a line that arrives in pieces is copied.
+      if (input.empty() || !line_.empty()) line = line_.append(line);
       if (input.empty()) break;
       input.remove_prefix(1);
-      if (!line_.empty() && line_.back() == '\r') line_.pop_back();
-      parse_line(std::exchange(line_, {}), max_bytes);
+      if (!line.empty() && line.back() == '\r') line.remove_suffix(1);
+      parse_line(line, max_bytes);
+      line_.clear();
     }
     if (missing_arguments_ == 0 && !request_.empty()) {
       size_ = 0;
@@ -82,8 +85,10 @@ void Parser::count(uint64_t bytes, size_t max_bytes) {
 
 std::optional<int64_t> parse_integer(std::string_view text) {
   int64_t value = 0;
-  std::from_chars(text.data(), text.data() + text.size(), value);
-  return std::to_string(value) == text ? std::optional(value) : std::nullopt;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  const bool has_extra_zero = text.size() > 1 && text[text[0] == '-' ? 1 : 0] == '0';
+  return has_extra_zero ? std::nullopt : std::optional(value);
 }
 
 std::string lowercase(std::string_view text) {

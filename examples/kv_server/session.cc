@@ -21,15 +21,15 @@ size_t size_of(const Request& request) {
 }
 
 Session::Action Session::handle(Request request, const Topology& topology) {
-  const std::string name = lowercase(request[0]);
-  const Command* const command = find_command(name);
+  const Command* const command = find_command(lowercase(request[0]));
   if (!command || command->kind == Command::kInternal) {
-    return refuse(name, "ERR unknown command '" + request[0].substr(0, 128) + "'");
+    return refuse("", "ERR unknown command '" + request[0].substr(0, 128) + "'");
   }
+  const std::string_view name = command->name;
   request[0] = name;
   const auto count = static_cast<int>(request.size());
   if (command->arity > 0 ? count != command->arity : count < -command->arity) {
-    return refuse(name, "ERR wrong number of arguments for '" + name + "' command");
+    return refuse(name, "ERR wrong number of arguments for '" + request[0] + "' command");
   }
   if (name == "quit") return Quit{};
   if (!is_admitted_ && name != "auth") return refuse(name, "NOAUTH send the password with AUTH");
@@ -87,7 +87,7 @@ std::string Session::authenticate(const Request& request) {
 }
 
 // A refused command fails its whole transaction.
-std::string Session::refuse(const std::string& name, const std::string& error) {
+std::string Session::refuse(std::string_view name, const std::string& error) {
   if (multi_) multi_->has_failed = true;
   if (name != "exec") return resp::error(error);
   multi_.reset();

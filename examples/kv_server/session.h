@@ -3,6 +3,7 @@
 
 #include <optional>
 #include <string>
+#include <string_view>
 #include <variant>
 
 #include "store.h"
@@ -41,7 +42,7 @@ class Session {
   Action handle_local(const Request& request, const Topology& topology);
   Action handle_in_multi(Request request, const Command& command);
   std::string authenticate(const Request& request);
-  std::string refuse(const std::string& name, const std::string& error);
+  std::string refuse(std::string_view name, const std::string& error);
 
   const std::string& password_;
   bool is_admitted_;
