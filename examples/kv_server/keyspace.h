@@ -41,7 +41,7 @@ class Keyspace {
   static bool fits(const std::string& key) { return key.size() <= Rows::kMaxKeyBytes - kPrefix; }
   static std::string row_key(const std::string& key) {
     if (!fits(key)) throw std::invalid_argument("a key can have at most 992 bytes");
-    return encode_number(hash_bytes(key), kPrefix) + key;
+    return with_prefix(hash_bytes(key), key);
   }
   static std::string first_row_at(uint64_t cursor) { return encode_number(cursor, kPrefix); }
   static uint64_t cursor_in(std::string_view stored_key) {
@@ -78,9 +78,7 @@ class Keyspace {
     if (value.size() > Rows::kMaxValueBytes - kPrefix) {
       throw std::invalid_argument("a value can have at most 31,992 bytes");
     }
-    std::string stored = encode_number(deadline, kPrefix);
-    stored += value;
-    rows_.put(row_key(key), std::move(stored));
+    rows_.put(row_key(key), with_prefix(deadline, value));
   }
 
   void remove(const std::string& key) { rows_.remove(row_key(key)); }
@@ -106,6 +104,14 @@ class Keyspace {
 
  private:
   static constexpr size_t kPrefix = 8;
+
+  static std::string with_prefix(uint64_t prefix, std::string_view rest) {
+    std::string bytes;
+    bytes.reserve(kPrefix + rest.size());
+    append_number(bytes, prefix, kPrefix);
+    bytes.append(rest);
+    return bytes;
+  }
 
   std::optional<Entry> decode(const std::string& stored_key, std::string value) {
     count_read(stored_key.size() + value.size());

@@ -50,7 +50,7 @@ class MakoRows : public Rows {
     return txn_.get(table_of(key), key);
   }
 
-  void put(const std::string& key, std::string value) override {
+  void put(const std::string& key, const std::string& value) override {
     txn_.put(table_of(key), key, value);
   }
 

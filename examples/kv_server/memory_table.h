@@ -3,7 +3,9 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <stdexcept>
+#include <string_view>
 #include <utility>
 
 #include "bytes.h"
@@ -11,45 +13,75 @@
 
 namespace kv {
 
+// A key and its value in one allocation. The first eight bytes of the key are repeated outside it,
+// so that a search does not have to visit the other rows.
+class MemoryRow {
+ public:
+  MemoryRow(std::string_view key, std::string_view value)
+      : prefix_(Reader(key).number(8)), key_bytes_(key.size()) {
+    bytes_.reserve(key.size() + value.size());
+    bytes_.append(key).append(value);
+  }
+
+  uint64_t prefix() const { return prefix_; }
+  std::string_view key() const { return {bytes_.data(), key_bytes_}; }
+  std::string_view value() const { return std::string_view(bytes_).substr(key_bytes_); }
+
+ private:
+  uint64_t prefix_;
+  size_t key_bytes_;
+  std::string bytes_;
+};
+
 // The first bits of a key choose its page. Copies of a table share their pages until one is
 // written, so capturing a snapshot takes the same short time for any amount of data.
 class MemoryTable {
  public:
-  using SharedRow = std::shared_ptr<const Rows::Row>;
-  // In the order of the keys. Their first eight bytes are repeated here, so that a search does not
-  // have to visit the rows.
-  using Page = std::vector<std::pair<uint64_t, SharedRow>>;
+  // In the order of the keys.
+  using Page = std::vector<MemoryRow>;
   static constexpr size_t kPages = 1 << 14;
 
-  static size_t page_of(const std::string& key) { return Reader(key).number(2) >> 2; }
+  static size_t page_of(std::string_view key) { return Reader(key).number(2) >> 2; }
 
   // The position of the first row from `key` on, and whether that row has this key.
-  static std::pair<ptrdiff_t, bool> search(const Page& rows, const std::string& key) {
+  static std::pair<ptrdiff_t, bool> search(const Page& rows, std::string_view key) {
     const uint64_t prefix = Reader(key).number(8);
-    const auto found = std::partition_point(rows.begin(), rows.end(), [&](const auto& slot) {
-      return slot.first == prefix ? slot.second->key < key : slot.first < prefix;
+    const auto found = std::partition_point(rows.begin(), rows.end(), [&](const MemoryRow& row) {
+      return row.prefix() == prefix ? row.key() < key : row.prefix() < prefix;
     });
-    const bool is_equal =
-        found != rows.end() && found->first == prefix && found->second->key == key;
+    const bool is_equal = found != rows.end() && found->prefix() == prefix && found->key() == key;
     return {found - rows.begin(), is_equal};
   }
 
   const Page& page(size_t index) const { return *pages_[index]; }
   void clear_page(size_t index) { pages_[index] = empty_; }
 
-  // Sets the row with this key, or removes it if `row` is null. Returns the former one.
-  SharedRow exchange(const std::string& key, const SharedRow& row) {
-    std::shared_ptr<Page>& rows = pages_[page_of(key)];
-    if (rows.use_count() > 1) rows = std::make_shared<Page>(*rows);
-    const auto [position, exists] = search(*rows, key);
-    auto slot = rows->begin() + position;
-    if (!exists) slot = rows->emplace(slot, Reader(key).number(8), nullptr);
-    SharedRow former = std::exchange(slot->second, row);
-    if (!row) rows->erase(slot);
+  // These two return the row that had the key before.
+
+  std::optional<MemoryRow> put(MemoryRow row) {
+    Page& rows = own_page(row.key());
+    const auto [position, exists] = search(rows, row.key());
+    if (exists) return std::exchange(rows[position], std::move(row));
+    rows.insert(rows.begin() + position, std::move(row));
+    return std::nullopt;
+  }
+
+  std::optional<MemoryRow> remove(std::string_view key) {
+    Page& rows = own_page(key);
+    const auto [position, exists] = search(rows, key);
+    if (!exists) return std::nullopt;
+    MemoryRow former = std::move(rows[position]);
+    rows.erase(rows.begin() + position);
     return former;
   }
 
  private:
+  Page& own_page(std::string_view key) {
+    std::shared_ptr<Page>& rows = pages_[page_of(key)];
+    if (rows.use_count() > 1) rows = std::make_shared<Page>(*rows);
+    return *rows;
+  }
+
   std::shared_ptr<Page> empty_ = std::make_shared<Page>();
   std::vector<std::shared_ptr<Page>> pages_{kPages, empty_};
 };
@@ -67,14 +99,22 @@ class MemoryTransaction : public Rows {
     count(key.size(), 0);
     const MemoryTable::Page& page = table_.page(MemoryTable::page_of(key));
     const auto [position, exists] = MemoryTable::search(page, key);
-    return exists ? std::optional(page[position].second->value) : std::nullopt;
+    if (!exists) return std::nullopt;
+    return std::string(page[position].value());
   }
 
-  void put(const std::string& key, std::string value) override {
-    write(key, std::make_shared<Row>(Row{key, std::move(value)}));
+  void put(const std::string& key, const std::string& value) override {
+    count_write(key.size(), value.size());
+    std::optional<MemoryRow> former = table_.put({key, value});
+    undo_.push_back(former ? Undo{std::move(*former), false} : Undo{{key, ""}, true});
   }
 
-  void remove(const std::string& key) override { write(key, nullptr); }
+  void remove(const std::string& key) override {
+    count_write(key.size(), 0);
+    if (std::optional<MemoryRow> former = table_.remove(key)) {
+      undo_.push_back({std::move(*former), false});
+    }
+  }
 
   std::vector<Row> scan(const std::string& from, const std::string& before, size_t limit) override {
     count(0, 0);
@@ -83,9 +123,9 @@ class MemoryTransaction : public Rows {
       const MemoryTable::Page& page = table_.page(index);
       if (page.empty()) continue;
       for (size_t i = MemoryTable::search(page, from).first; i < page.size(); ++i) {
-        const Row& row = *page[i].second;
-        if (rows.size() == limit || (!before.empty() && row.key >= before)) return rows;
-        rows.push_back(row);
+        const MemoryRow& row = page[i];
+        if (rows.size() == limit || (!before.empty() && row.key() >= before)) return rows;
+        rows.push_back({std::string(row.key()), std::string(row.value())});
       }
     }
     return rows;
@@ -93,17 +133,21 @@ class MemoryTransaction : public Rows {
 
   void roll_back() {
     for (; !undo_.empty(); undo_.pop_back()) {
-      const auto& [former, written] = undo_.back();
-      if (former || written) table_.exchange((former ? former : written)->key, former);
+      auto& [row, must_remove] = undo_.back();
+      must_remove ? table_.remove(row.key()) : table_.put(std::move(row));
     }
   }
 
  private:
-  void write(const std::string& key, MemoryTable::SharedRow row) {
+  struct Undo {
+    MemoryRow row;
+    // The transaction has inserted its key.
+    bool must_remove;
+  };
+
+  void count_write(size_t key_bytes, size_t value_bytes) {
     if (access_ == kReadOnly) throw NeedsWrite();
-    count(key.size(), row ? row->value.size() : 0);
-    MemoryTable::SharedRow former = table_.exchange(key, row);
-    undo_.emplace_back(std::move(former), std::move(row));
+    count(key_bytes, value_bytes);
   }
 
   void count(size_t key_bytes, size_t value_bytes) {
@@ -116,7 +160,7 @@ class MemoryTransaction : public Rows {
 
   MemoryTable& table_;
   const Access access_;
-  std::vector<std::pair<MemoryTable::SharedRow, MemoryTable::SharedRow>> undo_;
+  std::vector<Undo> undo_;
   size_t operations_ = 0;
   size_t bytes_ = 0;
 };

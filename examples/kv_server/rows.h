@@ -25,7 +25,7 @@ class Rows {
 
   virtual ~Rows() = default;
   virtual std::optional<std::string> get(const std::string& key) = 0;
-  virtual void put(const std::string& key, std::string value) = 0;
+  virtual void put(const std::string& key, const std::string& value) = 0;
   virtual void remove(const std::string& key) = 0;
   // The first `limit` rows from `from` on. An empty `before` means the end of the table.
   virtual std::vector<Row> scan(const std::string& from, const std::string& before,

@@ -95,9 +95,9 @@ class ShardDatabase {
       output.write(encode_number(kFormat, 1));
       for (; index < MemoryTable::kPages; release(index++)) {
         std::string bytes;
-        for (const auto& [prefix, row] : captured_.page(index)) {
-          append_string(bytes, row->key);
-          append_string(bytes, row->value);
+        for (const MemoryRow& row : captured_.page(index)) {
+          append_string(bytes, row.key());
+          append_string(bytes, row.value());
         }
         output.write(bytes);
       }
@@ -116,7 +116,7 @@ class ShardDatabase {
     MemoryTable loaded;
     for (std::string header = input.read(4); !header.empty(); header = input.read(4)) {
       const std::string key = read_string(header);
-      loaded.exchange(key, std::make_shared<Rows::Row>(Rows::Row{key, read_string(input.read(4))}));
+      loaded.put({key, read_string(input.read(4))});
     }
     const std::lock_guard lock(mutex_);
     std::swap(table_, loaded);
@@ -125,8 +125,8 @@ class ShardDatabase {
   uint64_t digest() const {
     uint64_t hash = 0;
     for (size_t i = 0; i < MemoryTable::kPages && !mako_raft_digest_is_cancelled(); ++i) {
-      for (const auto& [prefix, row] : table_.page(i)) {
-        hash += hash_bytes(row->value, hash_bytes(row->key));
+      for (const MemoryRow& row : table_.page(i)) {
+        hash += hash_bytes(row.value(), hash_bytes(row.key()));
       }
     }
     return hash;
