@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "bytes.h"
@@ -20,6 +21,21 @@ class Batch {
       request.resize(reader.number(4));
       for (std::string& argument : request) argument = reader.string();
     }
+  }
+
+  // The first argument of each request in the rest of bytes(), which is usually its key.
+  static std::vector<std::string_view> first_arguments(Reader reader) {
+    std::vector<std::string_view> arguments;
+    while (!reader.at_end()) {
+      reader.take(1);
+      for (size_t requests = reader.number(4); requests > 0; --requests) {
+        for (size_t i = 0, words = reader.number(4); i < words; ++i) {
+          const std::string_view word = reader.string();
+          if (i == 1) arguments.push_back(word);
+        }
+      }
+    }
+    return arguments;
   }
 
   const std::string& bytes() const { return bytes_; }

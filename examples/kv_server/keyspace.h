@@ -38,10 +38,11 @@ class Keyspace {
   };
 
   // The layout of a row.
-  static bool fits(const std::string& key) { return key.size() <= Rows::kMaxKeyBytes - kPrefix; }
+  static bool fits(std::string_view key) { return key.size() <= Rows::kMaxKeyBytes - kPrefix; }
+  static uint64_t cursor_of(std::string_view key) { return hash_bytes(key); }
   static std::string row_key(const std::string& key) {
     if (!fits(key)) throw std::invalid_argument("a key can have at most 992 bytes");
-    return with_prefix(hash_bytes(key), key);
+    return with_prefix(cursor_of(key), key);
   }
   static std::string first_row_at(uint64_t cursor) { return encode_number(cursor, kPrefix); }
   static uint64_t cursor_in(std::string_view stored_key) {

@@ -39,9 +39,10 @@ class MemoryTable {
  public:
   // In the order of the keys.
   using Page = std::vector<MemoryRow>;
-  static constexpr size_t kPages = 1 << 14;
+  static constexpr int kShift = 50;
+  static constexpr size_t kPages = size_t{1} << (64 - kShift);
 
-  static size_t page_of(std::string_view key) { return Reader(key).number(2) >> 2; }
+  static size_t page_of(std::string_view key) { return Reader(key).number(8) >> kShift; }
 
   // The position of the first row from `key` on, and whether that row has this key.
   static std::pair<ptrdiff_t, bool> search(const Page& rows, std::string_view key) {
@@ -55,6 +56,24 @@ class MemoryTable {
 
   const Page& page(size_t index) const { return *pages_[index]; }
   void clear_page(size_t index) { pages_[index] = empty_; }
+
+  // Begins to load the rows with these prefixes into the processor's cache. A lookup has three
+  // misses in a row, but those of different keys can overlap.
+  void prefetch(const std::vector<uint64_t>& prefixes) const {
+    for (const uint64_t prefix : prefixes) __builtin_prefetch(pages_[prefix >> kShift].get());
+    for (const uint64_t prefix : prefixes) {
+      const Page& rows = page(prefix >> kShift);
+      for (const size_t quarter : {1, 2, 3}) {
+        __builtin_prefetch(rows.data() + rows.size() * quarter / 4);
+      }
+    }
+    for (const uint64_t prefix : prefixes) {
+      const Page& rows = page(prefix >> kShift);
+      const auto found = std::partition_point(
+          rows.begin(), rows.end(), [&](const MemoryRow& row) { return row.prefix() < prefix; });
+      if (found != rows.end()) __builtin_prefetch(found->key().data());
+    }
+  }
 
   // These two return the row that had the key before.
 

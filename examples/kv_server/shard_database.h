@@ -62,10 +62,20 @@ class ShardDatabase {
     throw std::runtime_error("the data is from a later version of kv_server, or another program");
   }
 
+  void prefetch(const Reader& batch) {
+    std::vector<uint64_t> prefixes;
+    for (const std::string_view key : Batch::first_arguments(batch)) {
+      if (Keyspace::fits(key)) prefixes.push_back(Keyspace::cursor_of(key));
+    }
+    const std::lock_guard lock(mutex_);
+    table_.prefetch(prefixes);
+  }
+
   std::string run(std::string_view log, MemoryTransaction::Access access) {
     Reader reader(log);
     check_format(reader.number(1));
     const auto now = static_cast<int64_t>(reader.number(8));
+    prefetch(reader);
     std::string response;
     Transaction transaction;
     for (size_t bytes_read = 0; !reader.at_end() && bytes_read < kBatchReadBytes;) {
