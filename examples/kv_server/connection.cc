@@ -167,12 +167,10 @@ void Connection::time_out() {
 
 // Removes as many transactions from the batch as there are replies.
 void Connection::answer(const std::vector<std::string>& replies) {
-  std::string bytes;
   for (size_t i = 0; i < replies.size(); ++i) {
-    bytes.append(replies[i]).append(later_replies_[i]);
+    output_.append(replies[i]).append(later_replies_[i]);
     later_bytes_ -= later_replies_[i].size();
   }
-  evbuffer_add(output_.get(), bytes.data(), bytes.size());
   const auto count = static_cast<ptrdiff_t>(replies.size());
   batch_.remove_first(replies.size());
   later_replies_.erase(later_replies_.begin(), later_replies_.begin() + count);
@@ -193,7 +191,7 @@ void Connection::refuse_batch(const std::function<std::string(const Transaction&
 // Queues a finished reply after those of all earlier requests.
 void Connection::reply(const std::string& bytes) {
   if (batch_.empty()) {
-    evbuffer_add(output_.get(), bytes.data(), bytes.size());
+    output_ += bytes;
   } else {
     later_replies_.back() += bytes;
     later_bytes_ += bytes.size();
@@ -203,7 +201,7 @@ void Connection::reply(const std::string& bytes) {
 void Connection::send() {
   const bool was_full = is_output_full();
   if (unsent_bytes() > 0) {
-    const int sent = evbuffer_write(output_.get(), socket_.get());
+    const ssize_t sent = write_output();
     if (sent < 0 && errno != EAGAIN && errno != EINTR) return close();
     // Progress restarts the timeout.
     if (sent > 0) writable_.stop();
@@ -218,10 +216,20 @@ void Connection::send() {
   }
 }
 
+ssize_t Connection::write_output() {
+  const ssize_t count = ::send(socket_.get(), output_.data() + sent_bytes_, unsent_bytes(), 0);
+  if (count <= 0) return count;
+  sent_bytes_ += count;
+  // Moving the rest after every call would be slow for a large output.
+  if (4 * sent_bytes_ >= unsent_bytes()) output_.erase(0, std::exchange(sent_bytes_, 0));
+  if (output_.empty() && output_.capacity() > kInputBytes) output_.shrink_to_fit();
+  return count;
+}
+
 void Connection::resume_sending(short flags) {
   // A socket is reported only once much of its buffer is free, so a slow reader can reach the
   // timeout.
-  if ((flags & EV_WRITE) == 0 && evbuffer_write(output_.get(), socket_.get()) <= 0) return close();
+  if ((flags & EV_WRITE) == 0 && write_output() <= 0) return close();
   advance();
 }
 

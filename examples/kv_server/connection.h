@@ -1,8 +1,6 @@
 // One client's socket, and the order of its requests and replies.
 #pragma once
 
-#include <event2/buffer.h>
-
 #include <functional>
 #include <memory>
 #include <string>
@@ -54,9 +52,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void refuse_batch(const std::function<std::string(const Transaction&)>& error);
   void reply(const std::string& bytes);
   void send();
+  ssize_t write_output();
   void resume_sending(short flags);
   void close();
-  size_t unsent_bytes() const { return evbuffer_get_length(output_.get()); }
+  size_t unsent_bytes() const { return output_.size() - sent_bytes_; }
   bool knows_leaders() const;
   bool is_output_full() const;
   bool has_work() const { return !batch_.empty() || wants_slots_; }
@@ -71,7 +70,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool has_input_ended_ = false;
   Parser parser_;
   Session session_;
-  Owned<evbuffer> output_ = own(evbuffer_new(), evbuffer_free);
+  std::string output_;
+  // At the start of the output.
+  size_t sent_bytes_ = 0;
 
   Batch batch_;
   // For each transaction of the batch, the finished replies that follow its own.
