@@ -102,6 +102,23 @@ def test_a_full_queue_only_delays_requests(new_shard):
             assert replies[1::2] == [*range(1, 21)]
 
 
+def test_batches_of_one_turn_get_their_own_replies(shard):
+    leader = shard.leader()
+    large = bytes(30_000)
+    assert leader.call("SET", "large", large) == "OK"
+    clients = [leader.connect() for _ in range(8)]
+    for key, client in enumerate(clients):
+        assert client.call("SET", key, 100 * key) == "OK"
+    # They share a log, which reaches its limit for reads in the middle of the third batch.
+    leader.process.freeze()
+    for key, client in enumerate(clients):
+        client.send(["INCR", key], *[["GET", "large"]] * 15, ["INCR", key])
+    leader.process.thaw()
+    for key, client in enumerate(clients):
+        replies = [client.receive() for _ in range(17)]
+        assert replies == [100 * key + 1, *[large] * 15, 100 * key + 2]
+
+
 def test_a_snapshot_under_load_restores_exactly(new_shard):
     shard = new_shard(log_disk_bytes="1 MiB")
     shard.compact()
