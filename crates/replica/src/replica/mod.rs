@@ -35,6 +35,7 @@ pub mod driver;
 pub mod milestone;
 pub mod output;
 
+mod amount;
 mod bootstrap;
 mod cluster;
 mod digest;
@@ -56,12 +57,12 @@ mod status;
 mod timing;
 mod transfer;
 
+pub use amount::{Allowance, Amount};
 pub use config::processes;
 pub use config::{
     FormerMembers, Limits, NotResumed, Recovered, ReplicaConfig, RestoreOrder, StartConfig, Timing,
 };
 pub use host::{notifier, NeverLeads};
-pub use pressure::{Allowance, Amount};
 pub use router::Replica;
 
 // For the simulator and the fuzz targets, which encode messages as the runtime does.

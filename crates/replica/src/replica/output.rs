@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term};
 
+use super::amount::Allowance;
 use super::directive::Directive;
 use super::message::PeerMessage;
 use super::milestone::Milestone;
@@ -260,7 +261,7 @@ pub enum Event {
         bytes: usize,
     },
     /// Pass this to the intake of the partition.
-    Allowance(PartitionId, super::Allowance),
+    Allowance(PartitionId, Allowance),
     /// This process became a member.
     Joined {
         /// Of this lineage

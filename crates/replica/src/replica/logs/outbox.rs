@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::ids::{LogIndex, PartitionId, Term};
 
+use crate::replica::amount::Quota;
 use crate::replica::payload::{Chunk, ChunkPart};
-use crate::replica::pressure::Quota;
 
 /// How something accepted ended, in order per partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 //! The intake counts every log and its receipt until the replica releases them. Receipts, and logs
 //! that wait only for `apply`, are released early if `raft.log_memory_bytes` has space for them.
 
-use super::amount::Amount;
+use crate::replica::amount::Amount;
 
 /// What all partitions have borrowed from `raft.log_memory_bytes`.
 #[derive(Clone, Copy, Debug, Default)]

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::account::{Account, Loans};
-use super::amount::{Allowance, Amount, Quota};
 use super::follower::{FollowerWatch, Successor};
 use super::pacer::Pacer;
 use super::standing_queue::StandingQueue;
 use crate::ids::{LogIndex, PartitionId, Slot, Time};
+use crate::replica::amount::{Allowance, Amount, Quota};
 use crate::replica::logs::outbox::{Decided, Fate};
 use crate::replica::payload::Chunk;
 

@@ -7,22 +7,20 @@
 //! - `follower.rs`: whether the quickest follower limits a partition
 //! - `standing_queue.rs`: when submitters are slowed
 //! - `account.rs`: which bytes count against `raft.queue_bytes`
-//! - `amount.rs`: the quantities that these exchange
+//! - `half_rate.rs`: the limit that drains a backlog
 //!
 //! Rates come from the slots and indexes that are reported anyway. The apply workers read no clock,
 //! and followers of earlier releases count too.
 
 mod account;
-mod amount;
 mod controller;
 mod follower;
+mod half_rate;
 mod pacer;
 mod standing_queue;
 #[cfg(test)]
 mod tests;
 mod window;
 
-pub(super) use amount::Quota;
-pub use amount::{Allowance, Amount};
 pub(super) use controller::{Pressure, View};
 pub(super) use follower::Successor;

@@ -3,9 +3,10 @@
 
 use std::collections::VecDeque;
 
-use super::amount::{Amount, HalfRate, Quota};
+use super::half_rate::HalfRate;
 use super::window::{Batch, Reading, Rule, Window, INITIAL};
 use crate::ids::{LogIndex, Slot, Time};
+use crate::replica::amount::{Amount, Quota};
 
 /// An entry whose commit is awaited.
 struct Proposal {

@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
-use super::amount::{Allowance, Amount, HalfRate};
+use super::half_rate::HalfRate;
 use super::pacer::Pacer;
+use crate::replica::amount::{Allowance, Amount};
 
 /// After each sign of progress, this much time counts as spent on applying.
 const PROGRESS_MS: u64 = 100;

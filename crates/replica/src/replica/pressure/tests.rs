@@ -3,6 +3,7 @@ use std::collections::VecDeque;
 use super::window::INITIAL;
 use super::*;
 use crate::ids::{LogIndex, PartitionId, ProcessId, RunId, Slot, Term, Time};
+use crate::replica::amount::{Allowance, Amount};
 use crate::replica::logs::outbox::Outbox;
 use crate::replica::payload::{fragments, ChunkWriter, Origin};
 

@@ -7,8 +7,8 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::amount::Amount;
 use crate::ids::Time;
+use crate::replica::amount::Amount;
 
 /// The window before any measurement.
 pub const INITIAL: Amount = Amount { logs: 128, bytes: 32 << 10 };
