@@ -5,6 +5,7 @@ use mako_raft::replica::output::Gate;
 
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
+use crate::sim::faults::{Fault, FAST_CLOCK_PPM};
 use crate::sim::plan::Feature;
 use crate::sim::world::{LifeId, World};
 
@@ -44,7 +45,9 @@ pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
     for (partition, slot_before) in before.slots.into_iter().enumerate() {
         if life.intakes.is_limited(partition) && !before.is_limited[partition] {
             cx.count(Count::StandingQueue);
-            let horizon_us = 1_000 * (cx.plan.timing.apply_backlog_ms - cx.plan.timing.tick_ms);
+            let pace_ppm = if cx.plan.faults.has(Fault::Skew) { FAST_CLOCK_PPM } else { 1_000_000 };
+            let horizon_ms = cx.plan.timing.apply_backlog_ms - cx.plan.timing.tick_ms;
+            let horizon_us = 1_000 * horizon_ms * 1_000_000 / pace_ppm;
             let waited_us = life.account().longest_wait_us(partition, cx.now());
             ensure(waited_us >= horizon_us, "only a standing queue slows submitters", || {
                 format!("p{}, partition {partition}: after {waited_us} us", life.machine)

@@ -134,11 +134,11 @@ impl Seen {
 pub fn after_turn(world: &mut World, id: LifeId, is_observed: bool) -> Checked {
     outputs::check_account(&world.lives[id])?;
     bank::check_floor(world, id)?;
+    backlog::check(world, id)?;
     if !is_observed {
         return Ok(());
     }
     outputs::check_status(world, id)?;
-    backlog::check(world, id)?;
     reads::check_confirmation(world, id)?;
     completeness::track(world, id);
     databases::check(world, id)?;

@@ -30,6 +30,8 @@ pub type Struck = Result<bool, Violation>;
 
 /// After this time, nothing that a fault has delayed is still on its way.
 const QUIET_US: u64 = 500_000;
+/// The highest pace of a skewed clock.
+pub const FAST_CLOCK_PPM: u64 = 1_150_000;
 
 /// What a fault affects.
 #[derive(Clone, Debug, PartialEq, Eq)]

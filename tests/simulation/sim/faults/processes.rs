@@ -50,7 +50,7 @@ pub fn disable(world: &mut World, machine: MachineId) -> Struck {
 
 pub fn skew(world: &mut World, machine: MachineId) -> Struck {
     let Some(id) = world.machines[machine].process else { return Ok(false) };
-    let pace_ppm = world.cx.random.within(850_000, 1_150_000);
+    let pace_ppm = world.cx.random.within(850_000, super::FAST_CLOCK_PPM);
     world.lives[id].clock.set_pace(world.cx.schedule.now, pace_ppm);
     Ok(true)
 }
