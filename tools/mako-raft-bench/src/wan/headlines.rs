@@ -16,7 +16,7 @@ const ROWS: [(&str, &str, &[Metric]); 13] = [
     ("production-cpu", "On disk, between snapshots", &[Offered, P50, P99, CpuRatio]),
     ("cold-start", "In memory, a new shard with TLS", &[Offered, P99, Settling]),
     ("production", "On disk, through a snapshot", THROUGH_SNAPSHOT),
-    ("production-half", "On disk, through a snapshot, with more load", THROUGH_SNAPSHOT),
+    ("production-half", "On disk, through the first snapshot", THROUGH_SNAPSHOT),
     ("production-second", "On disk, through two snapshots", TWO_CYCLES),
     ("production-failover", "On disk, after the leader is killed", AFTER_KILL),
     ("failover", "In memory, after the leader is killed", &[Offered, FirstCommit, P99, Settling]),
