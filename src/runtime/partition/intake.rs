@@ -11,7 +11,7 @@ mod compression;
 mod waiters;
 mod watchers;
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
@@ -34,6 +34,8 @@ use watchers::Watchers;
 
 /// Longer logs get their own chunks. Copying this much costs as much as taking the lock again.
 const OWN_CHUNK_BYTES: usize = 16 << 10;
+/// A receipt is negligible for a log of this many times its size.
+const NEGLIGIBLE: usize = 16;
 /// A wait can be split into steps, between which a cancelled thread ends.
 pub const STEP: Duration = Duration::from_millis(100);
 
@@ -138,6 +140,9 @@ pub struct Intake {
     is_filled: AtomicBool,
     /// Logs count until they are committed. It grows under the lock, and shrinks without it.
     queued_bytes: AtomicUsize,
+    /// The logs that the event loop has taken, and their number at its last release.
+    taken_logs: AtomicU64,
+    accounted_logs: AtomicU64,
     /// A waiter counts itself before it reads `queued_bytes`, and [`Intake::release`] subtracts
     /// before it reads this, so one of them sees the other.
     waiting: AtomicUsize,
@@ -170,6 +175,8 @@ impl Intake {
             queue,
             is_filled,
             queued_bytes,
+            taken_logs: 0.into(),
+            accounted_logs: 0.into(),
             waiting,
             is_watched,
             buffers,
@@ -398,10 +405,22 @@ impl Intake {
         self.queued_bytes.load(Ordering::SeqCst)
     }
 
+    /// The receipts of new logs count only until the replica has found other space for them. A long
+    /// log is not refused because the event loop has yet to do that.
+    fn limit_for(&self, queue: &Queue, cost: usize) -> usize {
+        let (capacity, receipt_bytes) = (self.capacity(), self.limits.receipt_bytes);
+        if cost < NEGLIGIBLE * receipt_bytes {
+            return capacity;
+        }
+        let new_logs =
+            (queue.accepted.logs + 1).saturating_sub(self.accounted_logs.load(Ordering::SeqCst));
+        capacity + (new_logs as usize * receipt_bytes).min(capacity / NEGLIGIBLE)
+    }
+
     /// For a log with no waiter ahead of it. One that exceeds the whole limit enters an empty queue.
     fn may_enter(&self, queue: &Queue, cost: usize, is_exempt: bool) -> bool {
-        let used = self.used_bytes();
-        let fits = used == 0 || used + cost <= self.capacity();
+        let (limit, used) = (self.limit_for(queue, cost), self.used_bytes());
+        let fits = used == 0 || used + cost <= limit;
         let is_allowed = is_exempt || self.is_allowed(queue, Amount::default());
         (cost == 0 || fits && is_allowed) && queue.gate != Some(Gate::Hold)
     }
@@ -567,6 +586,7 @@ impl Intake {
             "partition {}: {bytes} of {before} released",
             self.partition
         );
+        self.accounted_logs.store(self.taken_logs.load(Ordering::Relaxed), Ordering::Release);
         self.wake_waiting();
     }
 
@@ -666,6 +686,7 @@ impl Intake {
         let mut chunk = pop(&mut queue.chunks)?;
         self.is_filled.store(!queue.chunks.is_empty(), Ordering::Relaxed);
         drop(queue);
+        self.taken_logs.fetch_add(chunk.logs.into(), Ordering::Relaxed);
         chunk.queued_bytes += chunk.logs as usize * self.limits.receipt_bytes;
         let needs_checksum = chunk.checksum.is_none() && chunk.bytes.len() >= OWN_CHUNK_BYTES;
         Some(if needs_checksum { chunk.with_checksum() } else { chunk })

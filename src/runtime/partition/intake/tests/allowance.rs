@@ -16,11 +16,10 @@ fn tasks_that_are_not_polled_do_not_hold_the_allowance_and_the_first_keeps_its_t
     let [mut first, mut second] = [(); 2].map(|()| intake.submission(b"task"));
     assert!(first.poll(&wakers[0]).is_pending() && second.poll(&wakers[1]).is_pending());
     let thread = blocked_submit(&intake, 6);
-    intake.set_allowance(one_log_after(1));
+    intake.set_allowance(one_log_after(3));
     assert_eq!(thread.recv_timeout(SOON / 2), Ok(Ok(2)));
-    intake.set_allowance(one_log_after(2));
-    assert_eq!([(); 2].map(|()| try_submit(&intake, 1)), [true, false]);
-    assert_eq!(first.poll(&wakers[0]), Poll::Ready(Ok(4)));
+    assert_eq!([(); 3].map(|()| try_submit(&intake, 1)), [true, true, false]);
+    assert_eq!(first.poll(&wakers[0]), Poll::Ready(Ok(5)));
     drop(first);
     assert!(second.poll(&wakers[1]).is_pending());
 }
@@ -46,4 +45,11 @@ fn the_allowance_delays_a_submitter_that_waits_but_does_not_refuse_it() {
     assert!(!try_submit(&intake, 600));
     assert_eq!(intake.submit(&[0; 600]), Ok(1));
     assert!(matches!(intake.submit(&[0; 600]), Err(Refusal::QueueFull { .. })));
+}
+
+#[test]
+fn receipts_that_the_replica_has_not_seen_keep_no_long_log_out_of_the_queue() {
+    let limits = IntakeLimits { queue_bytes: 100 * 20_005, receipt_bytes: 512, ..LIMITS };
+    let (intake, _poll) = intake(limits, Gate::Open);
+    assert_eq!((0..200).take_while(|_| try_submit(&intake, 20_000)).count(), 100);
 }
