@@ -36,7 +36,7 @@ impl Retained {
     /// Takes the entries of the next record, which may replace earlier ones.
     pub fn add(&mut self, batch: &Batch) {
         if self.tail.back().is_some_and(|last| batch.first_index > last.index + 1) {
-            // The log has begun anew at a log start.
+            // A log start has replaced all earlier entries.
             self.truncate(0);
         }
         self.truncate(batch.first_index);
