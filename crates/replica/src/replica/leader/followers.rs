@@ -140,7 +140,7 @@ impl Followers<'_> {
 
     /// This leader's links have stalled to so many voters that the fault is probably its own. Small
     /// entries may still commit. It steps down instead of giving up a member.
-    fn has_stalled_links(&self) -> bool {
+    pub fn has_stalled_links(&self) -> bool {
         self.links.is_some_and(|it| it.stalls_without(None, &self.view.config.voters))
     }
 

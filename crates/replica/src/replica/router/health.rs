@@ -70,8 +70,7 @@ impl Replica {
 
     pub(super) fn check_links(&mut self, elapsed_ms: u64) {
         let (election_ms, now) = (self.election_timeout.ms(), self.now());
-        let observed = self.followers().map(|it| (it.replication(), it.faulty_links()));
-        let Some((seen, (faulty, voters))) = observed else {
+        let Some(followers) = self.followers() else {
             // Witnesses that elect each other are no reason to keep abstaining.
             let has_leader = self.has_leader_with_database();
             let is_complete = |node: &Node| {
@@ -81,6 +80,9 @@ impl Replica {
             let is_current = self.links.is_suspected() && self.node().is_some_and(is_complete);
             return self.links.tick_follower(has_leader, is_current, election_ms, now);
         };
+        let (seen, (faulty, voters)) = (followers.replication(), followers.faulty_links());
+        let has_stalled_links = followers.has_stalled_links();
+        self.links.observe_links(has_stalled_links);
         self.links.observe_voters(faulty, voters);
         if let Some(text) = self.links.tick_leader(seen, (elapsed_ms, election_ms), now) {
             self.log(Severity::Warning, text);

@@ -44,6 +44,9 @@ pub struct Observation {
 pub struct LinkMonitor {
     commit: LogIndex,
     stalled_ms: u64,
+    /// While the links to a majority keep stalling: the sum of the earlier stalls. Each new link
+    /// lets small entries pass, until the next large frame blocks it.
+    earlier_stalls_ms: Option<u64>,
     arrived_bytes: BTreeMap<ProcessId, u64>,
     step_downs: u32,
     /// While the link is suspected: when that ends, unless a leader is known by then.
@@ -68,6 +71,19 @@ impl LinkMonitor {
         self.minority = voters.saturating_sub(1) / 2;
     }
 
+    /// `have_stalled`: the links to a majority were replaced, and the new ones have carried little.
+    pub fn observe_links(&mut self, have_stalled: bool) {
+        self.earlier_stalls_ms = have_stalled.then(|| self.earlier_stalls_ms.unwrap_or(0));
+    }
+
+    /// A wait of less than an election timeout is ordinary latency.
+    fn end_stall(&mut self, election_ms: u64) {
+        let ms = std::mem::take(&mut self.stalled_ms);
+        if let (Some(earlier_ms), true) = (&mut self.earlier_stalls_ms, ms >= election_ms) {
+            *earlier_ms += ms;
+        }
+    }
+
     fn patience_ms(&self, election_ms: u64, now: Time) -> u64 {
         let usual_ms = PATIENCE_MS.max(PATIENCE_TIMEOUTS * election_ms);
         let is_new = now.millis_since(self.followed_at) < usual_ms;
@@ -87,7 +103,8 @@ impl LinkMonitor {
         now: Time,
     ) -> Option<String> {
         let Some(seen) = seen else {
-            (self.stalled_ms, self.step_downs) = (0, 0);
+            self.end_stall(election_ms);
+            self.step_downs = 0;
             return None;
         };
         let mut has_progress = std::mem::replace(&mut self.commit, seen.commit) != seen.commit;
@@ -101,17 +118,18 @@ impl LinkMonitor {
             has_progress |= has_grown;
         }
         if has_progress {
-            self.stalled_ms = 0;
+            self.end_stall(election_ms);
         } else if seen.is_majority_ready || seen.hidden_successor.is_some() {
             self.stalled_ms += elapsed_ms;
         }
-        if self.stalled_ms < self.patience_ms(election_ms, now) {
+        let ms = self.stalled_ms + self.earlier_stalls_ms.unwrap_or(0);
+        if ms < self.patience_ms(election_ms, now) {
             return None;
         }
         (self.step_downs, self.behind_at) = (self.step_downs + 1, now);
         self.suspected = Some(now.plus_millis(ABSTENTION_TIMEOUTS * election_ms));
         (self.has_received_logs, self.leaderless_at) = (false, now);
-        let ms = std::mem::take(&mut self.stalled_ms);
+        (self.stalled_ms, self.earlier_stalls_ms) = (0, None);
         Some(match seen.hidden_successor {
             Some(voter) => format!(
                 "stepping down: this process cannot serve, and has no link to {voter}, which other \
@@ -134,7 +152,7 @@ impl LinkMonitor {
         election_ms: u64,
         now: Time,
     ) {
-        (self.followed_at, self.faulty_voters) = (now, 0);
+        (self.followed_at, self.faulty_voters, self.earlier_stalls_ms) = (now, 0, None);
         if has_leader {
             self.stalled_ms = 0;
             self.suspected =
@@ -192,6 +210,26 @@ mod tests {
         let mut monitor = LinkMonitor::default();
         assert_eq!(seconds(&mut monitor, true, 100), Some(6));
         assert_eq!(seconds(&mut monitor, true, 100), Some(12));
+    }
+
+    #[test]
+    fn small_entries_that_pass_on_each_new_link_do_not_hide_the_stalls_between_them() {
+        let steps_down = |have_stalled, commit_every: u64| {
+            let mut monitor = LinkMonitor::default();
+            (0..600).any(|tick| {
+                let seen = Observation {
+                    hidden_successor: None,
+                    commit: LogIndex(tick / commit_every),
+                    is_majority_ready: true,
+                    arrived_bytes: Vec::new(),
+                };
+                monitor.observe_links(have_stalled);
+                monitor.tick_leader(Some(seen), (100, 300), Time(0)).is_some()
+            })
+        };
+        assert!(steps_down(true, 25));
+        assert!(!steps_down(false, 25), "the links have not stalled");
+        assert!(!steps_down(true, 3), "the links work again");
     }
 
     #[test]
