@@ -448,6 +448,23 @@ fn a_slow_member_is_not_given_up_for_one_whose_disk_hangs() -> Checked {
 }
 
 #[test]
+fn a_slow_member_is_not_given_up_for_one_whose_callbacks_hang() -> Checked {
+    let mut plan = Plan::fixed(0, &[Disks, SmallLog]);
+    (plan.timing.slow_member_ms, plan.timing.absent_ms) = (8_000, 60_000);
+    (plan.load.gap_us, plan.load.log_bytes) = (40_000, 1_000);
+    plan.limits.log_memory_bytes = 32 << 10;
+    let mut world = serving(plan)?;
+    world.run_ms(3_000)?;
+    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(100)?;
+    world.with(2, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(15_000)?;
+    assert!(status(&world, 2).delivered > status(&world, 1).delivered);
+    assert!(status(&world, 0).droppable <= status(&world, 1).delivered);
+    Ok(())
+}
+
+#[test]
 fn a_new_shard_trims_long_before_its_log_is_half_full() -> Checked {
     let mut plan = Plan::fixed(0, &[Snapshots, SavesAsLeader]);
     (plan.limits.log_tail_bytes, plan.load.gap_us) = (4 << 10, 20_000);

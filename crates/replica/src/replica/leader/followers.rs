@@ -104,7 +104,7 @@ impl Followers<'_> {
             is_awaited: !peer.departed
                 && peer.was_heard_as(member, self.view.now, self.silence_limit_ms()),
             is_starved: self.is_starved(peer),
-            is_starving: peer.progress.starved_ms(self.view.now) >= self.view.election_ms,
+            is_unreliable: self.is_unreliable(peer, advert),
             is_dispensable: is_learner || is_witness && has_stopped || self.can_replace_hung(peer),
             has_stopped,
             // Below that level it could never be given a log start.
@@ -136,6 +136,13 @@ impl Followers<'_> {
         peer.progress.starved_ms(self.view.now) >= limit_ms
             && !self.health.has_stuck_callbacks
             && !self.has_stalled_links()
+    }
+
+    fn is_unreliable(&self, peer: &Peer, advert: Option<&Advert>) -> bool {
+        peer.progress.starved_ms(self.view.now) >= self.view.election_ms
+            || peer.report.and_then(|it| it.health).is_some_and(|it| it.has_stuck_callbacks)
+            || self.database.has_snapshots()
+                && advert.is_some_and(|its| its.database == DatabaseState::Diverged)
     }
 
     /// This leader's links have stalled to so many voters that the fault is probably its own. Small

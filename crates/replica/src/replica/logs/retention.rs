@@ -32,8 +32,8 @@ pub struct Standpoint {
     pub is_awaited: bool,
     /// It answers heartbeats, but its link or its disk has taken no entries for `raft.absent_ms`.
     pub is_starved: bool,
-    /// The same for an election timeout, so it may soon be given up.
-    pub is_starving: bool,
+    /// Its database may soon be given up or reloaded, so it does not make another one dispensable.
+    pub is_unreliable: bool,
     /// It has no database that could take over, and is not getting one: it is a learner, a witness that has stopped, or a
     /// replica that hangs and can be rebuilt.
     pub is_dispensable: bool,
@@ -178,7 +178,7 @@ impl Retention {
         self.droppable = self.droppable.max(slowest.has);
         let mut complete: Vec<LogIndex> = others
             .iter()
-            .filter(|other| other.could_lead && !other.is_starving)
+            .filter(|other| other.could_lead && !other.is_unreliable)
             .map(|other| other.has.min(own_delivered))
             .collect();
         complete.sort_unstable_by(|a, b| b.cmp(a));
@@ -213,7 +213,7 @@ mod tests {
 
     fn at(member: u64, has: u64) -> Standpoint {
         let member = MemberId::new(member).unwrap();
-        Standpoint { member, has: LogIndex(has), matched: LogIndex(has), is_awaited: true, is_starved: false, is_starving: false, is_dispensable: false, has_stopped: false, was_gone_before: false, could_lead: true, is_close_behind: false }
+        Standpoint { member, has: LogIndex(has), matched: LogIndex(has), is_awaited: true, is_starved: false, is_unreliable: false, is_dispensable: false, has_stopped: false, was_gone_before: false, could_lead: true, is_close_behind: false }
     }
 
     fn ms(ms: u64) -> Time {
