@@ -15,7 +15,7 @@ use crate::sim::host::bank::Activity;
 use crate::sim::host::Mistake;
 use crate::sim::operator;
 use crate::sim::operator::status::is_zero;
-use crate::sim::plan::Feature::Disks;
+use crate::sim::plan::Feature::{Cluster, Disks, Undo};
 use crate::sim::plan::{Plan, Profile, Request};
 use crate::sim::run::run_world;
 use crate::sim::trace::Detail;
@@ -68,6 +68,14 @@ fn a_follower_that_cannot_spill_like_its_leader_is_rebuilt() -> Checked {
         assert!(world.count(Overflow) > 0, "{}", world.cx.coverage);
         finish(&mut world)?;
     }
+    Ok(())
+}
+
+#[test]
+fn a_slow_spill_does_not_fill_the_memory_of_a_leader_in_a_cluster() -> Checked {
+    let plan = Plan { shards: 2, spill_busy_permille: Some(990), ..bank(0, &[Cluster, Undo]) };
+    let world = stall(plan, Activity::Stalled)?;
+    assert!(world.count(HeldFull) > 0 && world.count(LateStop) == 0, "{}", world.cx.coverage);
     Ok(())
 }
 

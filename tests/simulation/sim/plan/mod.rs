@@ -158,6 +158,8 @@ pub struct Plan {
     pub spill_bytes: u64,
     /// This machine has no spill, whatever the others have.
     pub without_spill: Option<usize>,
+    /// How often a spill refuses a write for the moment.
+    pub spill_busy_permille: Option<u64>,
     /// How much of the end of its Raft log a restart reads into memory. `None` varies it.
     pub tail_bytes: Option<u64>,
     pub load: Load,
@@ -217,6 +219,7 @@ impl Plan {
             },
             spill_bytes: AMPLE_BYTES as u64,
             without_spill: None,
+            spill_busy_permille: None,
             tail_bytes: None,
             load: Load {
                 gap_us: 50_000,

@@ -13,15 +13,17 @@ pub struct MemorySpill {
     entries: VecDeque<Entry>,
     bytes: u64,
     max_bytes: u64,
+    planned_permille: Option<u64>,
     busy_permille: u64,
     random: Random,
 }
 
 impl MemorySpill {
-    /// An empty spill. `random` decides how often it is busy.
-    pub fn new(max_bytes: u64, mut random: Random) -> Self {
-        let busy_permille = random.pick(&[0, 0, 20, 200]);
-        Self { entries: VecDeque::new(), bytes: 0, max_bytes, busy_permille, random }
+    /// An empty spill. `random` decides how often it is busy, unless that is given.
+    pub fn new(max_bytes: u64, busy_permille: Option<u64>, mut random: Random) -> Self {
+        let (planned_permille, drawn) = (busy_permille, random.pick(&[0, 0, 20, 200]));
+        let (entries, busy_permille) = (VecDeque::new(), planned_permille.unwrap_or(drawn));
+        Self { entries, bytes: 0, max_bytes, planned_permille, busy_permille, random }
     }
 }
 
@@ -71,6 +73,6 @@ impl Spill for MemorySpill {
     }
 
     fn another(&self) -> Box<dyn Spill> {
-        Box::new(Self::new(self.max_bytes, self.random.clone()))
+        Box::new(Self::new(self.max_bytes, self.planned_permille, self.random.clone()))
     }
 }

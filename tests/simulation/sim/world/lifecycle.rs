@@ -191,8 +191,10 @@ impl World {
             campaign_at_start: !machine.stands_back,
             durable: machine.has_disk,
             older: None,
-            spill: spills
-                .then(|| Box::new(MemorySpill::new(plan.spill_bytes, random.fork(0))) as _),
+            spill: spills.then(|| {
+                let busy_permille = plan.spill_busy_permille;
+                Box::new(MemorySpill::new(plan.spill_bytes, busy_permille, random.fork(0))) as _
+            }),
             restore: machine.restore.clone(),
             cluster: (plan.shards > 1).then(place),
             start: match inquires {

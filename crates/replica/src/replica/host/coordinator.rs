@@ -644,13 +644,14 @@ impl Host {
 
     /// Tells which partitions may not propose. `None` for a host that is never throttled. In a
     /// cluster, the watermark needs the promises of all partitions, and other shards wait for logs.
+    /// Its leader therefore waits only for a busy spill, which catches up by itself.
     pub fn throttle<'a>(
         &self,
         dispatcher: &'a Dispatcher,
         is_shutting_down: bool,
     ) -> Option<impl Fn(PartitionId) -> bool + 'a> {
-        let is_exempt =
-            self.is_stopping(is_shutting_down) || dispatcher.committed().cluster().is_some();
+        let is_exempt = self.is_stopping(is_shutting_down)
+            || dispatcher.committed().cluster().is_some() && !dispatcher.held().awaits_spill();
         let is_throttled = move |it| !is_exempt && held_logs::is_throttled(dispatcher, it);
         self.uses_watermark().then_some(is_throttled)
     }

@@ -389,14 +389,14 @@ impl Dispatcher {
 
     /// The held logs take too much memory, and only the watermark can free it.
     pub fn needs_watermark(&self) -> bool {
-        self.held.is_overfull() && !self.lags() && !self.held.awaits_spill()
+        self.held.stays_overfull() && !self.lags()
     }
 
     /// The held logs exceed the Raft log's memory by more than this many `queues` of each partition.
     pub fn has_overflowed(&self, queues: usize, config: &ReplicaConfig) -> bool {
         let queue = config.limits.queue_bytes + self.held.largest_bytes();
         let limit = self.memory_limit + queues * config.partitions.len() * queue;
-        self.needs_watermark() && self.held.memory_bytes() > limit
+        self.needs_watermark() && self.held.lasting_bytes() > limit
     }
 
     /// [`Dispatcher::release`] returns `marker` after the logs applied or replayed so far.

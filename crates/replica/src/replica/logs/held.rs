@@ -262,6 +262,20 @@ impl HeldLogs {
         self.is_full() && self.spill.as_ref().is_some_and(|it| it.is_busy)
     }
 
+    /// The memory that stays in use after a busy spill has caught up. It takes only the buffers.
+    pub fn lasting_bytes(&self) -> usize {
+        if self.awaits_spill() {
+            self.queue.len() * size_of::<Waiting>()
+        } else {
+            self.memory_bytes
+        }
+    }
+
+    /// Overfull, and waiting for the spill would not change that.
+    pub fn stays_overfull(&self) -> bool {
+        self.lasting_bytes() > 2 * self.memory_limit
+    }
+
     pub fn largest_bytes(&self) -> usize {
         self.largest_bytes
     }
