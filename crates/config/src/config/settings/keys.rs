@@ -128,7 +128,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "drain_ms",
         default: "5000",
-        about: "How long `pre_shutdown_step` waits for accepted logs before it reports the rest as lost.",
+        about: "How long `pre_shutdown_step` waits for accepted logs before it reports the rest as lost. The time starts again while logs that back-pressure has held up are being committed.",
         kind: Kind::Time { min: 0, max: HOUR_MS, field: |settings| &mut settings.drain_ms },
     },
     Key {
