@@ -106,6 +106,7 @@ fn policy(settings: u8) -> Policy {
             is_named: name.is_some(),
             has_lineage: (settings & 64 != 0).then_some(settings & 128 != 0),
             reads_texts: true,
+            reads_disk_reports: true,
         },
     };
     let tls = [TlsMode::Off, TlsMode::Optional, TlsMode::Required][usize::from(settings & 3) % 3];

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::temporary::Destination;
 use crate::storage::disk::{FileSystem, RealFiles};
-use crate::storage::lease::RESERVE_BYTES;
+use crate::storage::lease;
 use crate::sys::descriptors;
 
 /// One large sync at the end would hold up the syncs of a replica on the same file system.
@@ -69,15 +69,14 @@ impl BackupFile {
         Ok(Self { file, destination, bytes: 0, synced_bytes: 0 })
     }
 
-    /// A replica on the same file system would stop if the backup filled it.
+    /// A replica on the same file system could not even vote if the backup filled it.
     fn check_space(&self, more: u64) -> io::Result<()> {
         if self.bytes.div_ceil(LOOKUP_BYTES) == (self.bytes + more).div_ceil(LOOKUP_BYTES) {
             return Ok(());
         }
         let Ok(system) = rustix::fs::fstatvfs(&self.file) else { return Ok(()) };
-        let [size, free] =
-            [system.f_blocks, system.f_bavail].map(|it| it.saturating_mul(system.f_frsize));
-        let reserve = RESERVE_BYTES.min(size / 4);
+        let free = system.f_bavail.saturating_mul(system.f_frsize);
+        let reserve = lease::reserve_on(&system);
         if free.saturating_sub(more) < reserve {
             let text = format!(
                 "its file system is almost full, and {} MiB must stay free",

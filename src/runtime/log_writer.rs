@@ -14,9 +14,10 @@
 //! On a long link, the replica lets writes wait for later ones (`replica/replication/sync_schedule.rs`).
 
 mod disk_pace;
+mod watchdog;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
 
 use crate::ids::{GroupId, ProcessId};
@@ -27,6 +28,7 @@ use crate::types::members::ShardId;
 
 use super::threads::sync::locked;
 use super::log_writer::disk_pace::DiskPace;
+use super::log_writer::watchdog::Watchdog;
 use super::threads::failure::Failure;
 use super::threads::wakeup::Wakeup;
 
@@ -43,6 +45,9 @@ const STOP_PATIENCE: Duration = Duration::from_millis(500);
 
 /// Between two looks at the directory. What was acknowledged since the last one is as good as lost when it is gone.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// A look that finds the loop writing is repeated after this time.
+const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 /// What ends the thread's wait.
 enum Woken {
@@ -219,9 +224,9 @@ impl LogWriter {
         self.arrived.notify_all();
     }
 
-    /// The thread's body.
-    pub(super) fn run(&self, wakeup: &Wakeup, failure: &Failure) {
-        if let Err(reason) = self.serve(wakeup) {
+    /// The thread's body. It is also the watchdog of the loop's own writes, and calls `on_hang` while one of them hangs.
+    pub(super) fn run(&self, wakeup: &Wakeup, failure: &Failure, on_hang: &dyn Fn()) {
+        if let Err(reason) = self.serve(wakeup, on_hang) {
             failure.report(reason);
             self.wait_until_stopped();
         }
@@ -229,14 +234,17 @@ impl LogWriter {
     }
 
     /// Writes what it is given, and looks whether the directory is still there, until it is stopped.
-    fn serve(&self, wakeup: &Wakeup) -> Result<(), String> {
+    fn serve(&self, wakeup: &Wakeup, on_hang: &dyn Fn()) -> Result<(), String> {
         let (mut taken, mut written, mut next_look) = (Vec::new(), 0, Instant::now() + LOOK_EVERY);
-        let mut has_rights = true;
+        let (mut has_rights, mut watchdog) = (true, Watchdog::default());
         let mut limit = BatchLimit::default();
         loop {
             if Instant::now() >= next_look {
-                next_look = Instant::now() + LOOK_EVERY;
-                self.look(&mut has_rights).map_err(|error| self.fail(&error))?;
+                let has_looked = self.look(&mut has_rights).map_err(|error| self.fail(&error))?;
+                next_look = Instant::now() + if has_looked { LOOK_EVERY } else { LOOK_AGAIN };
+                if watchdog.is_hung((!has_looked).then(|| self.persisted())) {
+                    on_hang();
+                }
             }
             if written == taken.len() {
                 taken.clear();
@@ -281,12 +289,24 @@ impl LogWriter {
         );
     }
 
-    /// An error: what is written here, a restart does not find.
-    fn look(&self, had_rights: &mut bool) -> Result<(), DiskError> {
+    /// `None` while the loop is writing, which may never end.
+    fn try_disk(&self) -> Option<MutexGuard<'_, Option<DiskLog>>> {
+        match self.disk.try_lock() {
+            Ok(disk) => Some(disk),
+            Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
+            Err(TryLockError::WouldBlock) => None,
+        }
+    }
+
+    /// Returns false if the loop was writing. An error: what is written here, a restart does not find.
+    fn look(&self, had_rights: &mut bool) -> Result<bool, DiskError> {
         // Not under the lock: the loop may be about to write, and a name takes the system longer than a handle.
-        let Some(presence) = locked(&self.disk).as_ref().map(DiskLog::presence).transpose()? else { return Ok(()) };
+        let Some(presence) = self.try_disk().map(|disk| disk.as_ref().map(DiskLog::presence)) else { return Ok(false) };
+        let Some(presence) = presence.transpose()? else { return Ok(true) };
         presence.check()?;
-        locked(&self.disk).iter_mut().for_each(DiskLog::mark_synced);
+        let Some(mut disk) = self.try_disk() else { return Ok(false) };
+        disk.iter_mut().for_each(DiskLog::mark_synced);
+        drop(disk);
         let rights = presence.check_rights();
         if let (Err(error), true) = (&rights, *had_rights) {
             let room_bytes = self.room_bytes.load(Ordering::Relaxed);
@@ -294,7 +314,7 @@ impl LogWriter {
                  logs", room_bytes / 1_000_000);
         }
         *had_rights = rights.is_ok();
-        Ok(())
+        Ok(true)
     }
 
     fn fail(&self, error: &DiskError) -> String {
@@ -326,7 +346,7 @@ impl LogWriter {
     }
 
     fn forget_synced(&self) {
-        if let Some(disk) = locked(&self.disk).as_mut() {
+        if let Some(disk) = self.try_disk().as_deref_mut().and_then(Option::as_mut) {
             disk.forget_synced();
         }
     }

@@ -304,7 +304,15 @@ impl Threads {
         }
         for (index, writer) in writers.into_iter().enumerate() {
             let (wakeup, failure) = (wakeup.clone(), failure.clone());
-            roster.spawn(format!("mako-raft-log{index}"), move || writer.run(&wakeup, &failure))?;
+            let first = partitions.iter().find(|it| it.group() == writer.group()).cloned();
+            let host = host.clone();
+            let on_hang = move || {
+                if let Some(partition) = &first {
+                    partition.group_state().report_hang(|| host.loop_hangs());
+                }
+            };
+            let body = move || writer.run(&wakeup, &failure, &on_hang);
+            roster.spawn(format!("mako-raft-log{index}"), body)?;
         }
         offload.start(roster, &wakeup, &failure)?;
         roster.spawn_for_host("mako-raft-elect".into(), move || {

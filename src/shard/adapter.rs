@@ -143,6 +143,10 @@ impl RuntimeHost for Adapter {
         self.state.publish(state);
     }
 
+    fn loop_hangs(&self) {
+        self.state.withdraw_leadership();
+    }
+
     fn published_text(&self) -> PublishedText {
         self.state.own_text()
     }

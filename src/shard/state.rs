@@ -139,6 +139,14 @@ impl StateWatch {
         Self::set(inner, Ok(next));
     }
 
+    /// Clears [`State::is_leader`] until the next publication.
+    pub fn withdraw_leadership(&self) {
+        let inner = self.inner.lock();
+        if let Ok(current) = inner.current.clone() {
+            Self::set(inner, Ok(State { is_leader: false, ..current }));
+        }
+    }
+
     /// The host changes its own text, and the event loop those of the peers.
     ///
     /// # Errors

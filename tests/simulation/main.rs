@@ -10,6 +10,7 @@ mod careless;
 mod checkpoints;
 mod cluster;
 mod crashes;
+mod disks;
 mod dropped_links;
 mod grouped_syncs;
 mod histories;

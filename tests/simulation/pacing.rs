@@ -136,7 +136,8 @@ fn an_operator_or_a_filling_disk_ends_the_pacing() -> Checked {
     for activity in [Activity::Saving, Activity::Fetching] {
         let mut world = deployed(production(1_000, 76))?;
         run_into(&mut world, activity)?;
-        world.ask(2, |it| it.set_free_disk_bytes(Some(1_000 * MB)));
+        // That is the reserve, and a small part of what the next checkpoint needs.
+        world.machines[2].limit_space(Some(9));
         let ms = step_until(&mut world, 20_000, |it| has_snapshot(it, 2));
         assert!(ms < FULL_SPEED_MS, "{activity:?}: {ms} ms");
 

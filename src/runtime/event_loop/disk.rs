@@ -75,7 +75,6 @@ impl Disk {
             replica.set_sync_us(self.writer.recent_sync_us());
         }
         replica.set_log_on_disk(self.writer.log_bytes());
-        replica.set_free_disk_bytes(self.writer.room_left().bytes());
-        replica.set_log_damaged(self.writer.room_left().is_damaged());
+        replica.set_disk_readings(self.writer.room_left().readings(self.writer.syncs()));
     }
 }

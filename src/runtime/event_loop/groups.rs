@@ -83,7 +83,10 @@ impl Groups {
                     }
                 }
                 TransportEvent::Up { peer, run, levels } => {
-                    self.shared_with(peer, |it| it.peer_up(peer, run, levels))
+                    self.shared_with(peer, |it| it.peer_up(peer, run, levels));
+                    if network.transport().reads_disk_reports(peer) {
+                        self.shared_with(peer, |it| it.peer_reads_disk_reports(peer));
+                    }
                 }
                 TransportEvent::OtherFiles { peer, files } => {
                     self.shared_with(peer, |it| it.peer_has_files(peer, files))

@@ -61,6 +61,10 @@ pub trait RuntimeHost: Send + Sync {
     /// Called once before the threads start, and then after every change of the state or the members.
     fn state_changed(&self, _state: ReplicaState) {}
 
+    /// The event loop hangs, so this process may have lost its leadership. Called on another thread,
+    /// and followed by [`RuntimeHost::state_changed`] once the loop runs again.
+    fn loop_hangs(&self) {}
+
     /// The text that this process publishes. Asked on every tick.
     fn published_text(&self) -> PublishedText {
         PublishedText::default()

@@ -72,7 +72,7 @@ impl Bench {
         let failure = Arc::new(Failure::new(wakeup.clone()));
         let writer = Arc::new(LogWriter::new(GroupId(0), open_in(files, 1 << 20).1));
         let (running, reported) = (writer.clone(), failure.clone());
-        let thread = std::thread::spawn(move || running.run(&wakeup, &reported));
+        let thread = std::thread::spawn(move || running.run(&wakeup, &reported, &|| ()));
         let bench = Self { writer, failure, thread, _poll: poll };
         bench.give_thread(membership_write());
         bench.wait_idle();

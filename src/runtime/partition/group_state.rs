@@ -1,6 +1,6 @@
 //! What the partitions of one Raft group share with each other and with the event loop.
 
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicU8, Ordering};
 use std::sync::Arc;
 
 use crate::ids::{GroupId, ProcessId};
@@ -9,13 +9,16 @@ use crate::runtime::snapshot::{ActiveJobs, DigestJobs, Inbox};
 use crate::runtime::threads::failure::Failure;
 use crate::runtime::threads::wakeup::Wakeup;
 
-/// Only the event loop calls the setters.
+/// Only the event loop calls the setters, except for [`GroupState::report_hang`].
 pub struct GroupState {
     id: GroupId,
     /// The leader's process id plus one, or 0.
     leader: AtomicU32,
     /// 0 if unknown, 1 if logs are missing, 2 if complete.
     database: AtomicU8,
+    /// The event loop hangs in a write, and whether the host has been told so.
+    is_hung: AtomicBool,
+    has_reported_hang: AtomicBool,
     watermark: AtomicU64,
     replay_floor: AtomicU64,
     inbox: Arc<Inbox>,
@@ -34,6 +37,8 @@ impl GroupState {
             id,
             leader: 0.into(),
             database: 0.into(),
+            is_hung: false.into(),
+            has_reported_hang: false.into(),
             watermark: 0.into(),
             replay_floor: 0.into(),
             inbox,
@@ -64,6 +69,27 @@ impl GroupState {
 
     pub fn has_complete_database(&self) -> Option<bool> {
         self.database.load(Ordering::Relaxed).checked_sub(1).map(|is_complete| is_complete == 1)
+    }
+
+    /// The watchdog has found the event loop in a write that does not end. The loop may return at any
+    /// moment, so it is asked to correct the host only after `tell_host` has run.
+    pub fn report_hang(&self, tell_host: impl FnOnce()) {
+        self.is_hung.store(true, Ordering::SeqCst);
+        tell_host();
+        self.has_reported_hang.store(true, Ordering::SeqCst);
+    }
+
+    /// Returns whether a hang was reported since the last call.
+    pub fn end_hang(&self) -> bool {
+        let was_reported = self.has_reported_hang.swap(false, Ordering::SeqCst);
+        if was_reported {
+            self.is_hung.store(false, Ordering::SeqCst);
+        }
+        was_reported
+    }
+
+    pub fn is_hung(&self) -> bool {
+        self.is_hung.load(Ordering::Relaxed)
     }
 
     pub fn set_watermark(&self, watermark: u64) {

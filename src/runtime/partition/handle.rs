@@ -265,9 +265,10 @@ impl Partition {
         self.intake.waiting().0
     }
 
-    /// This process leads, and that has been announced.
+    /// This process leads, and that has been announced. An event loop that hangs would not learn of
+    /// its successor, so it does not lead meanwhile.
     pub fn is_leading(&self) -> bool {
-        self.intake.is_open()
+        self.intake.is_open() && !self.group.is_hung()
     }
 
     /// The leader, if it is known.

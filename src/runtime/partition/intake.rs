@@ -104,6 +104,8 @@ struct Queue {
     /// The total of all accepted logs and copies in progress, and its limit.
     accepted: Amount,
     allowance: Allowance,
+    /// No wait times out before this.
+    earliest_timeout: Option<Instant>,
     /// Of all accepted logs and promises.
     highest_timestamp: u64,
     /// The count of queued bytes has been reset for good.
@@ -471,7 +473,6 @@ impl Intake {
     ) -> Result<MutexGuard<'a, Queue>, NotAdmitted> {
         let waiter = self.add_waiter(&mut queue, cost, attempt);
         let step_end = attempt.is_stepwise.then(|| Instant::now() + STEP);
-        let end = step_end.map_or(waiter.deadline, |end| end.min(waiter.deadline));
         let result = loop {
             if let Some(refusal) = queue.refusal(waiter.closings) {
                 break Err(refusal.into());
@@ -480,7 +481,10 @@ impl Intake {
                 break Ok(());
             }
             let now = Instant::now();
-            if now >= waiter.deadline {
+            let deadline =
+                queue.earliest_timeout.map_or(waiter.deadline, |it| it.max(waiter.deadline));
+            let end = step_end.map_or(deadline, |end| end.min(deadline));
+            if now >= deadline {
                 // The allowance only slows a submitter that waits.
                 break match self.may_enter(&queue, cost, true) {
                     true => Ok(()),
@@ -594,6 +598,11 @@ impl Intake {
     pub fn set_capacity(&self, bytes: usize) {
         self.capacity.store(bytes, Ordering::SeqCst);
         self.wake_waiting();
+    }
+
+    /// Submitters that are waiting get the whole `raft.submit_wait_ms` again.
+    pub fn restart_timeouts(&self) {
+        locked(&self.queue).earliest_timeout = Some(Instant::now() + self.limits.submit_wait);
     }
 
     pub fn set_allowance(&self, allowance: Allowance) {

@@ -100,6 +100,10 @@ pub enum VoterProblem {
     WrongCluster,
     /// Its host has a watermark, and the shard cannot move to the level for that.
     AwaitsLevel,
+    /// Its disk does not finish its writes.
+    HungDisk,
+    /// Its disk has no space for further logs.
+    ShortOfSpace,
 }
 
 words!(VoterProblem {
@@ -121,6 +125,8 @@ words!(VoterProblem {
     Undoing => "undoing",
     WrongCluster => "wrong_cluster",
     AwaitsLevel => "awaits_level",
+    HungDisk => "hung_disk",
+    ShortOfSpace => "short_of_space",
 });
 
 /// A replica that keeps the leader from committing.

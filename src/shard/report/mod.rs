@@ -26,6 +26,8 @@ pub use crate::types::cluster::ClusterState;
 #[doc(inline)]
 pub use crate::types::digest::CheckVerdict;
 #[doc(inline)]
+pub use crate::types::disk::DiskState;
+#[doc(inline)]
 pub use crate::types::introduction::BootstrapMode;
 #[doc(inline)]
 pub use crate::types::snapshot::{Activity, DatabaseState};
@@ -39,7 +41,7 @@ pub use cluster::ClusterReport;
 pub use durability::MixedDurability;
 pub use network::{Link, LinkError, Network, Peer, Tls};
 pub use replica::{
-    Avoided, Completeness, Contradiction, DiskLeft, HostFormat, Lineage, Partition, Replica,
+    Avoided, Completeness, Contradiction, Disk, DiskLeft, HostFormat, Lineage, Partition, Replica,
     Survives, Watermark,
 };
 pub use snapshot::{Operation, Replay, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};

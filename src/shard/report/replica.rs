@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::replica::output::WaitsFor;
+use crate::types::disk::DiskState;
 use crate::types::status::{words, Role, Word};
 
 /// The state of a process in its Raft group.
@@ -46,6 +47,8 @@ pub struct Replica {
     pub host_state: String,
     /// `None` without a data directory.
     pub disk_left: Option<DiskLeft>,
+    /// The judgement of its disk. `None` without a data directory, and from an earlier release.
+    pub disk: Option<Disk>,
     /// On the leader: how many more processes may fail.
     pub survives: Option<Survives>,
     /// With a data directory: whether that alone can rebuild the database.
@@ -103,6 +106,19 @@ pub struct Lineage {
     pub id: String,
     /// 1 after the bootstrap, and one more after each `force-new-cluster`.
     pub generation: u32,
+}
+
+/// The judgement of the disk that holds the data directory.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Disk {
+    /// What is wrong with it, if anything.
+    pub state: Word<DiskState>,
+    /// How long a small write and its sync take. `None` if commits do not wait for a sync.
+    pub sync_seconds: Option<f64>,
+    /// The replica takes no logs while less than this is free.
+    pub reserve_bytes: u64,
 }
 
 /// The free space for the data directory.

@@ -4,6 +4,7 @@ use crate::config::Topology;
 use crate::shard::report::{self, VoterProblem};
 use crate::types::assessment::{Assessment, LinkEnd, MissingLink, Shortfall, Voter};
 use crate::types::cluster::{ClusterState, ClusterStatus};
+use crate::types::disk::DiskState;
 use crate::types::snapshot::DatabaseState;
 
 use super::metrics::{label, Metrics};
@@ -36,6 +37,8 @@ fn problem(shortfall: Shortfall) -> VoterProblem {
         Shortfall::Undoing => VoterProblem::Undoing,
         Shortfall::WrongCluster => VoterProblem::WrongCluster,
         Shortfall::AwaitsLevel => VoterProblem::AwaitsLevel,
+        Shortfall::HungDisk => VoterProblem::HungDisk,
+        Shortfall::ShortOfSpace => VoterProblem::ShortOfSpace,
     }
 }
 
@@ -52,6 +55,8 @@ fn remedy(shortfall: Shortfall) -> &'static str {
         Shortfall::Undoing => "Wait until it has finished; if it does not, restart it",
         Shortfall::WrongCluster => "Restart it with the right raft.cluster",
         Shortfall::AwaitsLevel => "Start and upgrade all replicas, and remove raft.level_max",
+        Shortfall::HungDisk => "Find out what blocks the disk of its raft.data_dir",
+        Shortfall::ShortOfSpace => "Free or add space for its raft.data_dir; it continues by itself",
         Shortfall::NotVoting => "Wait until it has caught up",
         Shortfall::Behind => "Wait; if this persists, check its disk and its network",
         Shortfall::Database(DatabaseState::Diverged) => "Restart it, unless it reloads by itself",
@@ -71,7 +76,29 @@ pub fn explanation(name: &str, shortfall: Shortfall) -> String {
     format!("{name} {shortfall}. {}.", remedy(shortfall))
 }
 
-/// The same on the leader, which knows what the cluster waits for. A host cannot undo before the next
+/// The same for a disk that is not healthy. `sync_seconds` is the time of its syncs.
+pub fn disk_explanation(name: &str, state: DiskState, sync_seconds: Option<f64>) -> Option<String> {
+    Some(match state {
+        DiskState::Hung => explanation(name, Shortfall::HungDisk),
+        DiskState::ShortOfSpace => explanation(name, Shortfall::ShortOfSpace),
+        DiskState::Damaged => format!(
+            "{name} has a damaged disk, and could not start again. Its log names the file. Check the \
+             disk, and give it an empty data directory; see docs/recovery.md."
+        ),
+        DiskState::Slow => format!(
+            "{name} has a slow disk, where a sync takes {}. It still counts, but avoids leadership.",
+            sync_time(sync_seconds?)
+        ),
+        _ => return None,
+    })
+}
+
+/// For example, "0.4 ms".
+pub fn sync_time(seconds: f64) -> String {
+    format!("{:.1} ms", 1e3 * seconds)
+}
+
+/// Like [`explanation`], on the leader, which knows what the cluster waits for. A host cannot undo before the next
 /// epoch opens, and a restart would only cost it its database.
 pub(super) fn explanation_in(
     cluster: Option<&ClusterStatus>,

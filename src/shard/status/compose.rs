@@ -103,6 +103,11 @@ fn replica(sample: &Sample<'_>, status: &Status) -> Replica {
         foreign_peers: status.foreign,
         host_state: status.transfer.to_string(),
         disk_left: sample.disk.as_ref().map(|disk| disk.left.clone()),
+        disk: status.disk.map(|it| crate::shard::report::Disk {
+            state: it.report.state.into(),
+            sync_seconds: it.report.sync_us.map(|us| us as f64 / 1e6),
+            reserve_bytes: it.reserve_bytes,
+        }),
         survives: status.survives.map(|it| Survives { log: it.log, databases: it.databases }),
         recoverable: status.is_recoverable,
         shutting_down: status.leaving,

@@ -6,8 +6,9 @@ use crate::replica::output::{Role, Status, WaitsFor};
 use crate::shard::report::Checks;
 use crate::types::assessment::Shortfall;
 use crate::types::cluster::ClusterState;
+use crate::types::disk::DiskStatus;
 
-use super::assessment::{explanation, explanation_in, missing_link};
+use super::assessment::{disk_explanation, explanation, explanation_in, missing_link};
 use super::sample::Sample;
 use super::snapshot::{self, human_age, human_size};
 use super::watermark::{self, cluster::other_awaited_shard};
@@ -94,6 +95,9 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
     let mut problems = Vec::new();
     if let Ok(status) = sample.replica() {
         let name = sample.name(sample.topology.me);
+        problems.extend(status.disk.and_then(|DiskStatus { report, .. }| {
+            disk_explanation(name, report.state, report.sync_us.map(|us| us as f64 / 1e6))
+        }));
         let advice = status.advice.as_deref().map(|advice| advice.trim_end_matches('.'));
         problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
         problems.extend(split(status));
@@ -109,7 +113,11 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
         problems.extend(watermark.map(|text| text + "."));
         let peers = sample.peers.iter().map(|peer| peer.process);
         let processes = std::iter::once(sample.topology.me).chain(peers);
-        problems.extend(processes.filter_map(|it| process(sample, status, it)));
+        for problem in processes.filter_map(|it| process(sample, status, it)) {
+            if !problems.contains(&problem) {
+                problems.push(problem);
+            }
+        }
         let links = status.assessment.iter().flat_map(|it| &it.missing_links);
         problems.extend(links.map(|it| format!("{}.", missing_link(it, sample.topology))));
         problems.extend(snapshot::compose::problems(status, |process| sample.name(process)));

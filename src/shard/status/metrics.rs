@@ -2,8 +2,8 @@
 
 use std::fmt::{Display, Write as _};
 
-use crate::config::settings::Settings;
 use crate::shard::report::{Completeness, Report, Role};
+use crate::types::disk::DiskState;
 use crate::types::histogram::Durations;
 
 use super::page::Page;
@@ -81,11 +81,11 @@ impl Metrics {
 }
 
 /// `sample` adds the histograms, and the few counters that the report lacks.
-pub(super) fn page(report: &Report, sample: &Sample<'_>, settings: &Settings) -> Page {
+pub(super) fn page(report: &Report, sample: &Sample<'_>) -> Page {
     let mut metrics = Metrics::default();
     identity(&mut metrics, report);
     of_replica(&mut metrics, report, sample);
-    disk(&mut metrics, sample, settings);
+    disk(&mut metrics, sample);
     let in_memory = report.mixed_durability.iter().flat_map(|it| &it.in_memory);
     metrics.labelled(
         "voter_in_memory",
@@ -158,7 +158,7 @@ fn identity(metrics: &mut Metrics, report: &Report) {
     );
 }
 
-fn disk(metrics: &mut Metrics, sample: &Sample<'_>, settings: &Settings) {
+fn disk(metrics: &mut Metrics, sample: &Sample<'_>) {
     let Some(disk) = &sample.disk else { return };
     metrics.one("disk_left_bytes", "The free space for the data directory.", disk.left.bytes);
     metrics.one(
@@ -167,13 +167,24 @@ fn disk(metrics: &mut Metrics, sample: &Sample<'_>, settings: &Settings) {
         disk.left.seconds,
     );
     metrics.one("log_disk_bytes", "The size of the Raft log on disk.", Some(disk.log_bytes));
-    let stored = sample.replica().ok().and_then(|status| status.snapshot.stored);
-    let snapshot_bytes = stored.map_or(0, |stored| stored.bytes);
+    let Some(judged) = sample.replica().ok().and_then(|status| status.disk) else { return };
     metrics.one(
         "checkpoint_distance_bytes",
         "The growth of the log between two checkpoints, if the log is compacted.",
-        disk.is_compacted.then(|| settings.log_disk_bytes.max(snapshot_bytes)),
+        disk.is_compacted.then_some(judged.checkpoint_bytes),
     );
+    metrics.one(
+        "disk_reserve_bytes",
+        "The free space below which the replica takes no logs.",
+        Some(judged.reserve_bytes),
+    );
+    metrics.one(
+        "disk_probe_seconds",
+        "The duration of a small write with its sync, which is repeated every one or two seconds.",
+        judged.report.sync_us.map(|us| us as f64 / 1e6),
+    );
+    let value = |state| (format!("state=\"{state}\""), u8::from(state == judged.report.state));
+    metrics.labelled("disk_state", "1 for the judgement of the disk.", DiskState::ALL.map(value));
 }
 
 fn of_replica(metrics: &mut Metrics, report: &Report, sample: &Sample<'_>) {

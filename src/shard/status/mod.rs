@@ -222,7 +222,7 @@ impl Informant for Pages {
             "/health" => probe(&self.instance, health::check_shard),
             "/metrics" => {
                 let (report, sample) = observe(&self.instance, configuration);
-                metrics::page(&report, &sample, &configuration.settings)
+                metrics::page(&report, &sample)
             }
             "/status" => Page { status: 200, kind: "application/json", body: json(&self.instance) },
             "/text" => Page::text(200, text()),

@@ -2,8 +2,10 @@
 //! and the guard of the commands that stop a replica. The simulator checks these same functions.
 //!
 //! `voters.rs` decides which voters count, and `links.rs` describes the links that do not work.
-//! `histories.rs` names the replicas whose committed entries contradict each other.
+//! `histories.rs` names the replicas whose committed entries contradict each other, and
+//! `disks.rs` those whose disks are not healthy.
 
+mod disks;
 mod histories;
 mod links;
 mod voters;
@@ -13,6 +15,7 @@ use std::fmt::Display;
 use std::ops::Deref;
 
 use super::report::{Completeness, DatabaseState, MixedDurability, Report, Role};
+pub use disks::{faulty_disks, slow_disks};
 pub use histories::Fork;
 pub use links::unrenewable_links;
 pub use voters::Voters;
@@ -57,6 +60,7 @@ fn check_service(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
             Some(shard) => format!("It waits for shard {shard}; see the status of that shard."),
             None => SEE_MANUAL.to_owned(),
         };
+        let advice = faulty_disks(answers).unwrap_or(advice);
         return Err(Problem::Failed(format!("{}The shard accepts no logs. {advice}", fork())));
     }
     Ok(())
@@ -125,6 +129,9 @@ pub fn health(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
     }
     if let Some(problem) = difference(answers) {
         return Err(Problem::Diverged(problem));
+    }
+    if let Some(problem) = faulty_disks(answers) {
+        return Err(Problem::NotYet(problem));
     }
     if let Some(problem) = leader(answers).and_then(|it| it.watermark.as_ref()?.problem.as_ref()) {
         return Err(Problem::NotYet(format!("{}.", printable(problem))));

@@ -5,7 +5,7 @@
 
 use super::{links, printable, word, Answer, Answers};
 use crate::ids::ProcessId;
-use crate::shard::report::{self, Completeness, Report, Role};
+use crate::shard::report::{self, Completeness, DiskState, Report, Role};
 use crate::shard::status::assessment::explanation;
 use crate::types::assessment::{Assessment, LinkEnd, MissingLink, Shortfall, StopRefusal, Voter};
 use crate::types::snapshot::DatabaseState;
@@ -197,6 +197,7 @@ fn objection(name: &str, answer: &Result<impl Answer, String>, leader: &Report) 
     };
     let follows = leader.replica.as_ref().is_some_and(|it| it.term == replica.term)
         && answer.leader() == Some(&leader.process);
+    let disk = replica.disk.as_ref().and_then(|it| it.state.known());
     let shortfall = match (answer.role(), answer.database_state.known()) {
         (Some(Role::Unformed | Role::Learner), _) => Shortfall::NotVoting,
         _ if !follows => {
@@ -205,6 +206,8 @@ fn objection(name: &str, answer: &Result<impl Answer, String>, leader: &Report) 
             ));
         }
         _ if replica.shutting_down => Shortfall::ShuttingDown,
+        _ if disk == Some(DiskState::Hung) => Shortfall::HungDisk,
+        _ if disk == Some(DiskState::ShortOfSpace) => Shortfall::ShortOfSpace,
         (_, Some(state @ (DatabaseState::Diverged | DatabaseState::Loading))) => {
             Shortfall::Database(state)
         }

@@ -52,6 +52,7 @@ pub fn describe(message: &PeerMessage) -> String {
             )
         }
         PeerMessage::State(number, step) => format!("transfer {number}: {step:?}"),
+        PeerMessage::Disk(report) => format!("{report:?}"),
         PeerMessage::Check(_, message) => format!("check: {message:?}"),
     }
 }

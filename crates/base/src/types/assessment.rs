@@ -107,11 +107,16 @@ pub enum Shortfall {
     WrongCluster,
     /// Its host has a watermark, and the shard cannot move to the level for that.
     AwaitsLevel,
+    /// See [`super::disk::DiskState::Hung`].
+    HungDisk,
+    /// See [`super::disk::DiskState::ShortOfSpace`].
+    ShortOfSpace,
 }
 
 impl Shortfall {
-    /// The position in this list, from 1, is the code on the wire. A new code needs a new level.
-    const ALL: [Self; 19] = [
+    /// The position in this list, from 1, is the code on the wire. A peer refuses a code that it
+    /// does not know, so a new one must be negotiated.
+    const ALL: [Self; 21] = [
         Self::NotConnected,
         Self::ShuttingDown,
         Self::StuckCallbacks,
@@ -131,7 +136,14 @@ impl Shortfall {
         Self::Undoing,
         Self::WrongCluster,
         Self::AwaitsLevel,
+        Self::HungDisk,
+        Self::ShortOfSpace,
     ];
+
+    /// Only peers that read the reports about disks know these.
+    pub fn concerns_disk(self) -> bool {
+        matches!(self, Self::HungDisk | Self::ShortOfSpace)
+    }
 
     pub(super) fn code(self) -> u8 {
         let position = Self::ALL.iter().position(|&it| it == self);
@@ -167,6 +179,8 @@ impl fmt::Display for Shortfall {
             Self::Undoing => "has not undone its dropped transactions",
             Self::WrongCluster => "has the wrong cluster file, or none",
             Self::AwaitsLevel => "has a host with a watermark, which needs level 7 on every member",
+            Self::HungDisk => "has a disk that does not finish its writes",
+            Self::ShortOfSpace => "is short of disk space",
         })
     }
 }
@@ -180,6 +194,7 @@ impl VoterFacts {
             _ if !self.is_connected => Shortfall::NotConnected,
             _ if self.is_shutting_down => Shortfall::ShuttingDown,
             _ if self.impediment == Some(Shortfall::Contradicted) => Shortfall::Contradicted,
+            _ if self.impediment.is_some_and(Shortfall::concerns_disk) => return self.impediment,
             _ if has_stuck_callbacks => Shortfall::StuckCallbacks,
             _ if self.lacks_watermark => Shortfall::NoWatermark,
             Replication::Stopped => Shortfall::NoProgress,
@@ -214,7 +229,7 @@ impl Voter {
         use Shortfall::*;
         match self.shortfall {
             Some(NotConnected | ShuttingDown | StuckCallbacks | NoProgress | NotVoting) => false,
-            Some(Behind | NoWatermark | Contradicted) => false,
+            Some(Behind | NoWatermark | Contradicted | HungDisk | ShortOfSpace) => false,
             Some(Database(_) | Replaying | NotRecoverable | AwaitsReload | CannotSave) => true,
             Some(FaultyLink | Undoing | WrongCluster | AwaitsLevel) | None => true,
         }
@@ -356,7 +371,9 @@ mod tests {
 
         type Case = (fn(&mut VoterFacts), Shortfall, usize);
         let diverged = Shortfall::Database(DatabaseState::Diverged);
-        let cases: [Case; 13] = [
+        let cases: [Case; 15] = [
+            (|it| it.impediment = Some(Shortfall::HungDisk), Shortfall::HungDisk, 0),
+            (|it| it.impediment = Some(Shortfall::ShortOfSpace), Shortfall::ShortOfSpace, 0),
             (|it| it.impediment = Some(Shortfall::WrongCluster), Shortfall::WrongCluster, 1),
             (|it| it.impediment = Some(Shortfall::Contradicted), Shortfall::Contradicted, 0),
             (|it| it.lacks_watermark = true, Shortfall::NoWatermark, 0),

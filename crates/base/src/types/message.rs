@@ -11,6 +11,7 @@ use super::ids::{LogIndex, MemberId, Term};
 use super::assessment::{Health, Shortfall};
 use super::control::Preference;
 use super::digest::CheckMessage;
+use super::disk::DiskReport;
 use super::introduction::Details;
 use super::lineage::Lineage;
 use super::link::Lane;
@@ -194,6 +195,8 @@ pub enum PeerMessage {
     Read(u64, ReadMessage),
     /// About a check in the lineage with this id. To processes of level 7 and later.
     Check(u64, Box<CheckMessage>),
+    /// The state of the sender's disk. To processes that have asked for it in the handshake.
+    Disk(DiskReport),
 }
 
 impl PeerMessage {

@@ -13,6 +13,7 @@
 //! - [`link`], [`tls`]: the state of a peer link, and the TLS settings
 //! - [`read`]: the messages and errors of the read barrier
 //! - [`assessment`]: which voters the shard can count on, and what it survives
+//! - [`disk`]: the measurements of a disk, and its judgement
 //! - [`status`]: roles, and the words of the status
 //! - [`backup`]: what a replica offers to a backup
 //! - [`histogram`]: how long things took
@@ -27,6 +28,7 @@ pub mod checksum;
 pub mod cluster;
 pub mod control;
 pub mod digest;
+pub mod disk;
 pub mod durable;
 pub mod histogram;
 pub mod host_state;

@@ -578,6 +578,11 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 
+/// Whether the data of a normal entry is Raft's own or a control, and not the host's.
+pub fn is_control(entry: &[u8]) -> bool {
+    entry.first().is_none_or(|&kind| kind == KIND_CONTROL)
+}
+
 impl Payload {
     /// Parses an entry's bytes, which must not be empty (an empty entry is Raft's own), and checks them; of whole logs, only whether
     /// there can be so many ([`LogRun::iter`] checks each).

@@ -20,6 +20,7 @@ use super::members::{MemberMessage, MemberTable};
 use super::lineage::history::TermTable;
 use super::message::{Ballot, Credit, Fitness, Observations, PeerMessage, Report, Standing, StateMessage};
 use super::digest::CheckMessage;
+use super::disk::DiskReport;
 use super::read::ReadMessage;
 use super::reader::{Malformed, Reader};
 use super::snapshot::{DatabaseState, SnapshotMessage};
@@ -62,6 +63,7 @@ const MEMBERS: u8 = 18;
 const READ_REQUEST: u8 = 19;
 const READ_INDEX: u8 = 20;
 const CHECK: u8 = 21;
+const DISK: u8 = 22;
 
 const UNFORMED: u8 = 0;
 const MEMBER: u8 = 1;
@@ -459,6 +461,10 @@ impl Encoder {
                 w.tail.put_u64_le(*lineage);
                 message.encode(w.tail);
             }
+            PeerMessage::Disk(report) => {
+                w.tail.put_u8(DISK);
+                report.encode(w.tail);
+            }
             PeerMessage::Restore(lineage) => {
                 w.tail.put_u8(RESTORE);
                 w.tail.put_u64_le(*lineage);
@@ -743,6 +749,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
         READ_REQUEST => PeerMessage::Read(r.u64()?, ReadMessage::Request(r.u64()?)),
         READ_INDEX => PeerMessage::Read(r.u64()?, ReadMessage::Index(r.u64()?, LogIndex(r.u64()?))),
         CHECK => PeerMessage::Check(r.u64()?, Box::new(CheckMessage::decode(&mut r)?)),
+        DISK => PeerMessage::Disk(DiskReport::decode(&mut r)?),
         RESTORE => PeerMessage::Restore(r.u64()?),
         ASK_FITNESS => PeerMessage::AskFitness(r.fitness()?),
         FITNESS => PeerMessage::Fitness(r.fitness()?),

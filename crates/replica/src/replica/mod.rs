@@ -27,6 +27,7 @@
 //! | `reads/` | The read barrier |
 //! | `snapshot/` | Saves, transfers, loads and compaction |
 //! | `digest/` | Checks, which compare digests of the databases |
+//! | `disk/` | Whether the disk is healthy, and how much the Raft log may grow |
 //! | `timing/` | The clock, round trips, the pace of logs, and detection of stalls |
 //! | `status/` | The status, and the log messages about what a replica waits for |
 
@@ -40,6 +41,7 @@ mod bootstrap;
 mod cluster;
 mod digest;
 mod directive;
+mod disk;
 mod election;
 mod flow;
 mod host;

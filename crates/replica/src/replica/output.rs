@@ -321,7 +321,8 @@ pub enum WaitsFor {
     Replay,
     /// Leading, until leadership is handed over: submitters are held.
     HandOver,
-    /// Its disk stands still, and a majority has on theirs what it lacks, or nobody leads and it can't campaign.
+    /// Its disk stands still, and a majority has on theirs what it lacks, or nobody leads and it can't campaign. Or that
+    /// disk is short of space.
     Disk,
     /// Its callbacks are behind the committed logs.
     Callbacks,
@@ -329,6 +330,7 @@ pub enum WaitsFor {
     /// The status also says this while the followers apply so slowly that they set the pace.
     SlowMember,
     /// The same, and no other database beside the leader's is complete: it is waited for as long as it takes.
+    /// Or too few followers have disk space.
     NeededMember,
     /// A member that may vote, and has not caught up yet.
     Promotion,
@@ -469,6 +471,8 @@ pub struct Status {
     pub avoided: Vec<(ProcessId, u64)>,
     /// With a data directory: whether that alone rebuilds the database.
     pub is_recoverable: Option<bool>,
+    /// `None` without a data directory.
+    pub disk: Option<crate::types::disk::DiskStatus>,
     /// See [`super::Replica::voters_on_disk`].
     pub voters_on_disk: Vec<(ProcessId, Option<bool>)>,
     /// The host's database on its way.

@@ -15,8 +15,18 @@ use parking_lot::{Mutex, RwLock};
 use super::disk::files::{optional_file, FileIdentity, LogFile};
 use super::snapshot::{free_bytes, spill_descriptor};
 
-/// What a backup leaves free on a file system whose other users it does not know.
+/// What a backup or a spill file leaves free on a large file system.
 pub const RESERVE_BYTES: u64 = 256 << 20;
+
+/// What they leave free on the file system of `directory`, whose other users they do not know.
+pub fn reserve_bytes(directory: &Path) -> u64 {
+    rustix::fs::statvfs(directory).map_or(RESERVE_BYTES, |system| reserve_on(&system))
+}
+
+/// The same for a file system that has been inspected.
+pub fn reserve_on(system: &rustix::fs::StatVfs) -> u64 {
+    RESERVE_BYTES.min(system.f_blocks.saturating_mul(system.f_frsize) / 16)
+}
 
 const REVOKED: &str = "the backup was cancelled because the replica needs its disk space; add \
                        space, or fetch the backup faster";
@@ -150,6 +160,7 @@ pub struct ScratchFile {
     file: Arc<dyn LogFile>,
     directory: PathBuf,
     length: u64,
+    reserve_bytes: u64,
 }
 
 impl ScratchFile {
@@ -157,7 +168,12 @@ impl ScratchFile {
     /// The directory is not writable.
     pub fn create(directory: &Path) -> io::Result<Self> {
         let file = Lease::default().hold(optional_file(spill_descriptor(directory)?), None);
-        Ok(Self { file, directory: directory.into(), length: 0 })
+        Ok(Self {
+            file,
+            directory: directory.into(),
+            length: 0,
+            reserve_bytes: reserve_bytes(directory),
+        })
     }
 
     /// The number of bytes that have been appended.
@@ -166,11 +182,14 @@ impl ScratchFile {
     }
 
     /// # Errors
-    /// Less than [`RESERVE_BYTES`] would remain free, the lease is revoked, or the write fails.
+    /// Less than [`reserve_bytes`] would remain free, the lease is revoked, or the write fails.
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         let count = bytes.len() as u64;
-        if free_bytes(&self.directory).is_some_and(|free| free < count + RESERVE_BYTES) {
-            let text = format!("not enough free space: {} MiB must stay free", RESERVE_BYTES >> 20);
+        if free_bytes(&self.directory).is_some_and(|free| free < count + self.reserve_bytes) {
+            let text = format!(
+                "not enough free space: {} MiB must stay free",
+                self.reserve_bytes.div_ceil(1 << 20)
+            );
             return Err(io::Error::other(text));
         }
         self.file.write_at(&[IoSlice::new(bytes)], self.length)?;
@@ -188,7 +207,7 @@ impl ScratchFile {
 
     /// Gives the space back if other programs have used up the reserve. Call it regularly.
     pub fn keep_reserve(&self) {
-        free_up(&self.directory, RESERVE_BYTES);
+        free_up(&self.directory, self.reserve_bytes);
     }
 }
 

@@ -45,6 +45,8 @@ pub struct Connection {
     pub run: RunId,
     /// What it speaks.
     pub levels: Levels,
+    /// Whether it accepts reports about disks.
+    pub reads_disk_reports: bool,
     /// When anything was last received.
     pub last_heard: Time,
     /// When anything was last sent.
@@ -82,6 +84,7 @@ impl Connection {
             ending: false,
             since: now,
             decoder: Decoder::new(frame_bytes_max),
+            reads_disk_reports: greeting.claims.reads_disk_reports,
             sent_text: greeting.claims.reads_texts.then(PublishedText::default),
             read_bytes: POOL_BYTES,
         }

@@ -182,6 +182,11 @@ impl Transport {
         self.text = text;
     }
 
+    /// Whether `peer` is connected, and has offered in its handshake to read reports about disks.
+    pub fn reads_disk_reports(&self, peer: ProcessId) -> bool {
+        self.links.get(peer).is_some_and(|link| link.control().reads_disk_reports)
+    }
+
     /// The texts of the connected peers that have published one.
     pub fn published(&self) -> impl Iterator<Item = (ProcessId, &PublishedText)> {
         let texts = self.links.iter().map(|(peer, link)| (peer, link.control().published()));

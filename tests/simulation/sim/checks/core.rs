@@ -33,6 +33,8 @@ const WINDOW_SECONDS: usize = 20;
 /// A fault that comes and goes may take most of a minute to cause each failure.
 const RETURNS_MS: u64 = 240_000;
 const COMPACTION_MS: u64 = 90_000;
+/// This is less than the reserve.
+const FULL_DISK_SEGMENTS: u64 = 6;
 /// A hung save cannot be told from a slow one, so the leader waits this long for it.
 const HUNG_SAVE_MS: u64 = 250_000;
 
@@ -401,9 +403,12 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
     let is_slow = world.machines.iter().any(|it| it.defects.disk_delay_us > 0);
     let full_at_us = is_slow.then_some(world.now() + 1_000 * COMPACTION_MS * 2 / 3);
     let is_full = |world: &World| full_at_us.is_some_and(|at| world.now() >= at);
+    let mut was_limited = false;
     world.await_within("a faulty member does not fill the others' disks", ms, |world| {
-        if is_full(world) {
-            report_free_space(world, core, Some(0));
+        // The snapshots need space in between.
+        let is_limited = is_full(world) && (world.now() / 500_000).is_multiple_of(8);
+        if std::mem::replace(&mut was_limited, is_limited) != is_limited {
+            limit_space(world, core, is_limited.then_some(FULL_DISK_SEGMENTS));
         }
         let lives = || core.iter().filter_map(|&it| world.process(it));
         // A leader outside the core may send nothing to one of its members.
@@ -444,14 +449,12 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
         world.cx.exempt_if(is_exempt, Exemption::NoCompactionSource);
         Ok(())
     })?;
-    if is_full(world) {
-        report_free_space(world, core, None);
-    }
+    limit_space(world, core, None);
     Ok(())
 }
 
-fn report_free_space(world: &mut World, machines: &[MachineId], bytes: Option<u64>) {
+fn limit_space(world: &mut World, machines: &[MachineId], free_segments: Option<u64>) {
     for &machine in machines {
-        world.ask(machine, |replica| replica.set_free_disk_bytes(bytes));
+        world.machines[machine].limit_space(free_segments);
     }
 }

@@ -63,6 +63,26 @@ pub fn hang(world: &mut World, machine: MachineId) -> Struck {
     with_defect(world, machine, (500, 8_000), move |it, is_on| it.is_disk_hung = is_on && has_disk)
 }
 
+pub fn report_damage(world: &mut World, machine: MachineId) -> Struck {
+    with_defect(world, machine, (500, 8_000), |it, is_on| it.is_disk_damaged = is_on)
+}
+
+/// Another program fills the disk, or the disk turns out to be small.
+pub fn limit_space(world: &mut World, machine: MachineId) -> Struck {
+    let free_segments = world.cx.random.scale(3, 32);
+    world.machines[machine].limit_space(Some(free_segments));
+    world.until_repaired((500, 20_000), Scope::Inside(machine), move |world| {
+        world.machines[machine].limit_space(None);
+    });
+    Ok(world.machines[machine].disk().capacity_bytes().is_some())
+}
+
+/// The same for all replicas of the shard, whose disks are usually alike.
+pub fn limit_all_space(world: &mut World, machine: MachineId) -> Struck {
+    let members = world.members(world.machines[machine].shard);
+    members.into_iter().try_fold(false, |has_struck, it| Ok(limit_space(world, it)? || has_struck))
+}
+
 /// Copies all directories, or puts the last copy of this one back.
 pub fn return_from_copy(world: &mut World, machine: MachineId) -> Struck {
     let is_of_member = |it: &Disk| {

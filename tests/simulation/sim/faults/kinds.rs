@@ -113,6 +113,9 @@ table! {
         DiskError "disk-error" => often(300, disks::fail_write).needs(&[Disks]),
         SlowDisk "slow-disk" => often(300, disks::slow_down).needs(&[Disks]).can_last(),
         HungDisk "hung-disk" => often(150, disks::hang).needs(&[Disks]).can_last(),
+        DamagedDisk "damaged-disk" => often(100, disks::report_damage).needs(&[Disks]).can_last(),
+        FullDisk "full-disk" => often(250, disks::limit_space).needs(&[Disks]).can_last(),
+        FullDisks "full-disks" => often(200, disks::limit_all_space).needs(&[Disks]),
         /// A member returns from an older copy of its directory.
         OldCopy "old-copy" => often(150, disks::return_from_copy).needs(&[Disks]).excludes(&[MixedDisks, HostFiles, Careless]),
         PowerCut "power-cut" => often(300, disks::cut_power).needs(&[Unsynced]).excludes(&[MixedDisks, HostFiles, Careless]),

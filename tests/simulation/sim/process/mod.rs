@@ -408,6 +408,9 @@ impl Process {
                 self.seen.old_hosts.remove(&peer);
                 self.seen.peers.insert(peer, software);
                 replica.peer_up(peer, run, software.levels());
+                if software.judges_disks() && self.software.judges_disks() {
+                    replica.peer_reads_disk_reports(peer);
+                }
                 if files != Files::Same {
                     replica.peer_has_files(peer, files);
                 }

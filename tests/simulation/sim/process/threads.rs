@@ -8,6 +8,7 @@ use mako_raft::replica::payload::Origin;
 use mako_raft::replica::Replica;
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::digest::DigestTask;
+use mako_raft::types::disk::{DiskReadings, Probes, PROBE_INTERVAL_MS};
 use mako_raft::types::snapshot::{Job, SnapshotEvent, SnapshotTask, StoreTask};
 
 use super::applier::{digest_key, Applier, Operation};
@@ -85,6 +86,8 @@ pub struct Threads {
     pub write_due_us: Option<u64>,
     /// What the Raft log on disk has taken since its last checkpoint.
     pub log_bytes: Option<u64>,
+    disk_readings: DiskReadings,
+    probe_due_us: u64,
     /// How far the host's own files reach, if the replica does not know that yet.
     pub host_files: Vec<(PartitionId, Slot)>,
 }
@@ -119,6 +122,8 @@ impl Threads {
             reported_write: 0,
             write_due_us: None,
             log_bytes: None,
+            disk_readings: DiskReadings::default(),
+            probe_due_us: 0,
             host_files: Vec::new(),
         }
     }
@@ -240,6 +245,29 @@ impl Threads {
         if let Some(bytes) = self.log_bytes {
             replica.set_log_on_disk(bytes);
         }
+        replica.set_disk_readings(self.disk_readings);
+    }
+
+    /// Adds what the thread that probes the disk has found by now.
+    pub fn measure_disk(
+        &mut self,
+        found: DiskReadings,
+        has_probes: bool,
+        defects: &Defects,
+        cx: &mut Context,
+    ) {
+        let mut probes = self.disk_readings.probes.unwrap_or_default();
+        if !defects.is_disk_hung && cx.now() >= self.probe_due_us {
+            let us = cx.plan.disk_us + defects.disk_delay_us;
+            let last_us = (!cx.plan.has(Feature::Unsynced)).then_some(us);
+            probes = Probes { count: probes.count + 1, last_us };
+            // A log that is being written is probed twice as often.
+            self.probe_due_us =
+                cx.now() + us + 1_000 * PROBE_INTERVAL_MS / (1 + u64::from(cx.has_load));
+        }
+        let is_damaged = found.is_damaged || defects.is_disk_damaged;
+        self.disk_readings =
+            DiskReadings { probes: has_probes.then_some(probes), is_damaged, ..found };
     }
 
     /// A call or a reply from another shard.

@@ -9,8 +9,10 @@ use mako_raft::replica::output::Write;
 use mako_raft::replica::Recovered;
 use mako_raft::storage::disk::simulated::{records_end, SimulatedFiles};
 use mako_raft::storage::disk::{DiskLog, DiskOptions, Durability, FileSystem as _, Prepare};
+use mako_raft::storage::memory::cost;
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::storage::OlderEntries;
+use mako_raft::types::disk::{DiskReadings, Space};
 use mako_raft::types::lineage::history::HistoryRecord;
 use raft::eraftpb::HardState;
 
@@ -56,6 +58,9 @@ pub struct Disk {
     /// The size of new segments. `None` varies it.
     pub segment_bytes: Option<u64>,
     files: SimulatedFiles,
+    /// The size of the segments of the last process, and of the file system if that matters.
+    opened_segment_bytes: u64,
+    capacity_bytes: Option<u64>,
     log: Option<DiskLog>,
     /// `raft.durability: os`: what was written counts, synced or not. It survives the process, not the machine.
     os: bool,
@@ -157,6 +162,11 @@ impl Disk {
     ) -> Result<(Option<Recovered>, Box<dyn OlderEntries>), Violation> {
         self.os = os;
         let segment_bytes = self.segment_bytes.unwrap_or_else(|| random.scale(8 << 10, 64 << 10));
+        // The library derives that size from the file system's.
+        if self.capacity_bytes.is_none() {
+            self.opened_segment_bytes = segment_bytes;
+        }
+        let segment_bytes = self.opened_segment_bytes;
         let options = self.options(segment_bytes, tail_bytes);
         // A quarter of the starts meet a file system that refuses direct I/O, at once or later.
         let (kind, writes) = (segment_bytes % 4, segment_bytes / 4 % 4);
@@ -195,6 +205,7 @@ impl Disk {
         seed: u64,
     ) -> Result<(Option<Recovered>, DiskLog), String> {
         let copy = self.files.fork();
+        copy.set_capacity(None);
         if !self.os {
             copy.crash(seed);
         }
@@ -317,6 +328,36 @@ impl Disk {
     /// What the log has taken since its last checkpoint.
     pub fn log_bytes(&self) -> u64 {
         self.log.as_ref().map_or(0, DiskLog::bytes_since_checkpoint)
+    }
+
+    /// Leaves this many segments free, beside the directory and the writes that are under way. `None` lifts the limit.
+    pub fn limit_space(&mut self, free_segments: Option<u64>) {
+        let free_bytes =
+            free_segments.filter(|_| self.log.is_some()).map(|it| it * self.opened_segment_bytes);
+        let pending: usize = self.pending.iter().flat_map(|it| &it.entries).map(cost).sum();
+        self.capacity_bytes =
+            free_bytes.map(|free| self.files.used_bytes() + pending as u64 + free);
+        self.files.set_capacity(self.capacity_bytes);
+    }
+
+    pub fn capacity_bytes(&self) -> Option<u64> {
+        self.capacity_bytes
+    }
+
+    /// What the threads of the log would have measured, apart from their probes.
+    pub fn readings(&self) -> DiskReadings {
+        let Some(log) = &self.log else { return DiskReadings::default() };
+        let room_left = log.room_left();
+        let space = self.capacity_bytes.map(|capacity| {
+            let spares = self.paths("spare-").len() as u64 * self.opened_segment_bytes;
+            Space {
+                free_bytes: capacity.saturating_sub(self.files.used_bytes()) + spares,
+                allocated_bytes: log.room_bytes(),
+                log_bytes: room_left.log_bytes(),
+                segment_bytes: self.opened_segment_bytes,
+            }
+        });
+        DiskReadings { space, probes: None, is_damaged: room_left.is_damaged() }
     }
 
     /// Takes a write; it is not on disk before [`Disk::append`].
@@ -537,8 +578,10 @@ impl Disk {
 
     /// A copy of the data directory, whatever the process is doing.
     pub fn copy(&self) -> Self {
+        let files = self.files.copy();
+        files.set_capacity(None);
         Self {
-            files: self.files.copy(),
+            files,
             os: self.os,
             safe: self.safe.clone(),
             written: self.written.clone(),

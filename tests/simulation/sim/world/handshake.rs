@@ -18,6 +18,7 @@ pub fn identity(life: &Process) -> Identity {
         is_named: life.name.is_some(),
         has_lineage: Some(life.replica.has_lineage()),
         reads_texts: true,
+        reads_disk_reports: true,
     };
     Identity {
         me: life.me,

@@ -71,6 +71,10 @@ impl World {
         let clock = Clock::new(self.cx.random.within(0, 1_000_000_000), now);
         let mut config = self.replica_config(id, &table, me, &clock);
         self.check_rollback(id)?;
+        // The directory may have come from another machine.
+        if !self.machines[id].defects.has_limited_space {
+            self.machines[id].limit_space(None);
+        }
         let recovered = self.open_disk(id, &mut config)?;
         let machine = &mut self.machines[id];
         if let Some(found) = recovered.as_ref().filter(|it| machine.is_foreign(&table, &it.lineage))

@@ -55,6 +55,12 @@ impl Software {
         self.max_level >= Level::OBSERVATIONS
     }
 
+    /// Releases up to 0.6.0 neither probe their disks nor report them. Only those below the newest
+    /// level can be told apart here.
+    pub fn judges_disks(self) -> bool {
+        self.max_level == Levels::OURS.max
+    }
+
     /// The bank cannot serve until this process has been upgraded.
     pub fn blocks_the_bank(self) -> bool {
         self.is_old_host || self.max_level < Level::WATERMARK
@@ -99,6 +105,9 @@ impl Storage {
 pub struct Defects {
     pub disk_delay_us: u64,
     pub is_disk_hung: bool,
+    /// A reader has reported damage. The files are intact, so that the process can still restart.
+    pub is_disk_damaged: bool,
+    pub has_limited_space: bool,
     pub fails_next_write: bool,
     /// Replaying one entry takes up to this long.
     pub replay_us: Option<u64>,
@@ -150,6 +159,12 @@ impl Machine {
 
     pub fn disk(&self) -> &Disk {
         &self.storage.disk
+    }
+
+    /// See [`Disk::limit_space`].
+    pub fn limit_space(&mut self, free_segments: Option<u64>) {
+        self.defects.has_limited_space = free_segments.is_some();
+        self.storage.disk.limit_space(free_segments);
     }
 
     /// The name with which its next process starts.

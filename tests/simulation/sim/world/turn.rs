@@ -9,7 +9,7 @@ use mako_raft::types::snapshot::{SnapshotTask, StoreTask};
 
 use super::context::Place;
 use super::files::{machine_of, machines_in};
-use super::machine::SAVE_US;
+use super::machine::{Machine, SAVE_US};
 use super::{cluster, inquiries, links, Context, LifeId, MachineId, World};
 use crate::sim::checks::{self, messages, outputs, snapshots, tolerance, Checked, Violation};
 use crate::sim::coverage::Count;
@@ -144,6 +144,11 @@ fn turn(world: &mut World, id: LifeId, request: Option<impl FnOnce(&mut Replica)
     let mut buffers = std::mem::take(&mut world.outputs);
     let life = &mut world.lives[id];
     let machine = life.machine;
+    let Machine { defects, storage, has_disk, .. } = &world.machines[machine];
+    if *has_disk {
+        let probes = life.software.judges_disks();
+        life.threads.measure_disk(storage.disk.readings(), probes, defects, &mut world.cx);
+    }
     life.turn(&world.network, request, &mut buffers, &mut world.cx)?;
     act(world, id, &mut buffers[1])?;
     world.outputs = buffers;

@@ -83,7 +83,7 @@ fn open_directory(path: &Path, required: Option<LogIndex>) -> Result<DirectorySo
     // A running replica cannot close this process's files when it needs their space.
     let directory = path.to_owned();
     std::thread::spawn(move || loop {
-        lease::free_up(&directory, lease::RESERVE_BYTES);
+        lease::free_up(&directory, lease::reserve_bytes(&directory));
         std::thread::sleep(POLL_INTERVAL);
     });
     DirectorySource::open(path, required, |text| crate::complain(&format!("warning: {text}")))

@@ -6,7 +6,8 @@ use mako_raft::helper::status::assessment::tolerance_sentence;
 use mako_raft::helper::status::{human_age, human_size};
 use mako_raft::shard::report::{ClusterReport, DatabaseState, Report, Role, TlsMode};
 use mako_raft::shard::verdict::{
-    accepts, difference, leader, mixed_durability, printable, reached, split, voters, word,
+    accepts, difference, leader, mixed_durability, printable, reached, slow_disks, split, voters,
+    word,
 };
 use serde_json::json;
 
@@ -69,6 +70,7 @@ pub fn notes(answers: &Answers<'_>) -> String {
     let mut text = difference(answers).map_or_else(String::new, |problem| problem + "\n");
     text.extend(last_executor(answers));
     text.extend(refusals(answers).map(|it| format!("Warning: {it}.\n")));
+    text.extend(slow_disks(answers).map(|it| format!("Warning: {it}\n")));
     text.extend(mixed_durability(answers).map(|it| format!("Warning: {it}\n")));
     if let Some(note) = leader(answers).and_then(|it| it.host_format.as_ref()?.note.as_ref()) {
         text += &format!("{}.\n", printable(note));
@@ -121,7 +123,9 @@ fn link_notes(answer: &Report) -> Vec<String> {
         limited.map(|it| format!("raft.link_bytes_per_s limits the link to {}", word(&it.process)));
     let avoided = replica.avoided.iter().map(|it| {
         let (name, seconds) = (word(&it.process), it.seconds);
-        format!("leadership has failed on {name}, and does not return there for {seconds} s")
+        format!(
+            "leadership avoids {name} for {seconds} s, after failures there or a fault of its disk"
+        )
     });
     limited.chain(avoided).collect()
 }

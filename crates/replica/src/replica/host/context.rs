@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::ids::{LogIndex, MemberId, ProcessId, Time};
 use crate::replica::cluster::Cluster;
+use crate::replica::disk::Judgement;
 use crate::replica::logs::dispatcher::Dispatcher;
 use crate::replica::logs::outbox::Outbox;
 use crate::replica::membership;
@@ -52,6 +53,7 @@ pub struct View<'a> {
     pub has_stalled_links: bool,
     /// It has had no link to the leader of another shard for a while.
     pub is_cut_off_from_shard: bool,
+    pub disk: &'a Judgement,
     /// It has been restored, and may not lead yet.
     pub is_on_hold: bool,
     pub is_drained: bool,

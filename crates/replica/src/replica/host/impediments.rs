@@ -12,6 +12,7 @@ use crate::replica::membership::peers::Peer;
 use crate::replica::message::Report;
 use crate::replica::node::Node;
 use crate::types::assessment::{Health, Shortfall};
+use crate::types::disk::DiskState;
 use crate::types::snapshot::DatabaseState;
 
 /// A leadership transfer and the takeover after it take about this long, or this many round trips.
@@ -166,6 +167,8 @@ impediments! {
     }
     /// It has been restored, and waits to learn whether the old shard still runs.
     OnHold: Counts::No(Shortfall::NotVoting) => { abstains: true }
+    HungDisk: Counts::No(Shortfall::HungDisk) => { candidacy: Candidacy::Slow, transfer: Transfer::Ignored }
+    ShortOfSpace: Counts::No(Shortfall::ShortOfSpace) => { candidacy: Candidacy::Slow }
     NoDatabase: Counts::No(Shortfall::Database(DatabaseState::Missing)) => {
         request: Some(NeverLeads::Witness),
         candidacy: Candidacy::Witness,
@@ -294,6 +297,19 @@ impediments! {
     ReplayingLog: Counts::ByBacklog => { transfer: Transfer::Ignored }
     /// Logs that it has proposed have no outcome yet, so its database may still diverge.
     UnsettledLogs: Counts::Yes => { transfer: Transfer::Ignored }
+    /// Its disk has taken no logs for a while, and those of a majority do. `HungDisk` or
+    /// `ShortOfSpace` applies too.
+    FailingDisk: Counts::Yes => {
+        abstains: true,
+        leader: Leader::Yields,
+        reason: "the disk here takes no logs",
+    }
+    /// Another voter has a much quicker disk.
+    SlowDisk: Counts::Yes => {
+        candidacy: Candidacy::Slow,
+        leader: Leader::YieldsOnceAnnounced,
+        reason: "the disk here is slow",
+    }
 }
 
 /// The impediments that apply now. Each question tests only those that can change its answer.
@@ -320,6 +336,10 @@ impl<'a> Impediments<'a> {
             ShuttingDown => shard.is_leaving,
             Excluded => shard.exclusion.is_some(),
             OnHold => view.is_on_hold,
+            HungDisk => view.disk.state() == DiskState::Hung,
+            ShortOfSpace => view.disk.state() == DiskState::ShortOfSpace,
+            FailingDisk => !view.disk.state().takes_logs() && !view.disk.successors().is_empty(),
+            SlowDisk => view.disk.state() == DiskState::Slow && !view.disk.successors().is_empty(),
             NoDatabase => !shard.has_database,
             AwaitsLevel => {
                 let can_use = |node| shard.can_use(node, Level::WATERMARK);
@@ -522,6 +542,15 @@ impl<'a> Impediments<'a> {
 
     /// Why a fit follower should take this leader's place.
     pub fn reason_to_yield(&self) -> Option<&'static str> {
+        Some(self.cause_to_yield()?.1.reason)
+    }
+
+    /// The disk is the only such reason, so only a voter with a better one is fit.
+    pub fn yields_for_disk(&self) -> bool {
+        matches!(self.cause_to_yield(), Some((Impediment::FailingDisk | Impediment::SlowDisk, _)))
+    }
+
+    fn cause_to_yield(&self) -> Option<&'static (Impediment, Effects)> {
         let unannounced_ms = self.unannounced_ms();
         let is_due = |it: &Effects| match it.leader {
             Leader::Stays | Leader::Resigns => false,
@@ -530,7 +559,7 @@ impl<'a> Impediments<'a> {
             Leader::YieldsIfUnannounced => unannounced_ms >= Some(self.view.shard.election_ms),
             Leader::Yields => true,
         };
-        Some(self.first(is_due)?.reason)
+        TABLE.iter().find(|(it, row)| is_due(row) && self.has(*it))
     }
 
     /// This leader does not serve, so even a drained follower should take its place.

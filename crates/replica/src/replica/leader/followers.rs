@@ -266,7 +266,7 @@ impl Followers<'_> {
 
     /// If this leader cannot serve: a voter that may have a database, and that only other voters hear.
     fn hidden_successor(&self) -> Option<ProcessId> {
-        use Impediment::{AheadOfLog, NoDatabase, StuckCallback};
+        use Impediment::{AheadOfLog, HungDisk, NoDatabase, ShortOfSpace, StuckCallback};
         let (voters, own) = (&self.view.config.voters, self.links?);
         let is_hidden = |voter: &ProcessId| {
             !own.heard.contains(voter)
@@ -277,7 +277,7 @@ impl Followers<'_> {
                     .any(|it| it.heard.contains(voter))
         };
         let hidden = voters.iter().copied().find(is_hidden)?;
-        [StuckCallback, NoDatabase, AheadOfLog]
+        [StuckCallback, NoDatabase, AheadOfLog, HungDisk, ShortOfSpace]
             .into_iter()
             .any(|it| self.impediments.has(it))
             .then_some(hidden)

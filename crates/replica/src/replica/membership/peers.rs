@@ -14,6 +14,7 @@ use crate::replica::node::Node;
 use crate::replica::timing::follower_progress::FollowerProgress;
 use crate::replica::timing::round_trips::RoundTrips;
 use crate::types::link::LinkStatus;
+use crate::types::disk::DiskReport;
 use crate::types::members::MemberTable;
 use crate::types::snapshot::SnapshotMessage;
 
@@ -75,6 +76,10 @@ pub struct Peer {
     pub link: LinkStatus,
     /// When a link to it was last closed because its bulk connections delivered nothing.
     pub stalled_at: Option<Time>,
+    /// The connected incarnation reads reports about disks.
+    pub reads_disk_reports: bool,
+    /// Its own last report, if it has a disk and sends any.
+    pub disk: Option<DiskReport>,
     /// What may be on its way to it.
     pub flow: FlowController,
     /// The commit index in the last append to it.
@@ -159,6 +164,7 @@ impl Peer {
             PeerMessage::Standing(standing) => self.standing.as_ref().is_some_and(|earlier| standing.repeats(earlier)),
             // Only the status depends on whether the leader accepts logs.
             PeerMessage::Report(report) => self.report.is_some_and(|it| Report { accepts_no_logs: report.accepts_no_logs, ..it } == *report),
+            PeerMessage::Disk(report) => self.disk.is_some_and(|it| it.state == report.state),
             PeerMessage::Snapshot(_, message) => matches!(**message, SnapshotMessage::Advert(_)),
             PeerMessage::Raft(_, message) => {
                 matches!(message.get_msg_type(), MessageType::MsgHeartbeat | MessageType::MsgHeartbeatResponse)

@@ -66,6 +66,7 @@ impl View {
             | PeerMessage::Entries(..)
             | PeerMessage::Members(_)
             | PeerMessage::Check(..)
+            | PeerMessage::Disk(_)
             | PeerMessage::Read(..) => Ok(()),
             PeerMessage::State(_, StateMessage::Over(Some(why)) | StateMessage::Refused(why))
                 if why.len() > REASON_BYTES_MAX =>

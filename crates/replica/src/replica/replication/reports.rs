@@ -20,6 +20,8 @@ pub struct Own {
     pub droppable: LogIndex,
     pub is_unfit_to_lead: bool,
     pub refuses_appends: bool,
+    /// The bytes of logs for which the disk has space.
+    pub writable_bytes: Option<u64>,
     pub health: Health,
     pub accepts_logs: bool,
     pub is_drained: bool,
@@ -138,6 +140,7 @@ fn credit(node: &Node, dispatcher: &Dispatcher, own: Own, view: &View) -> Option
     let held = dispatcher.streams().held_bytes();
     let free = view.config.limits.log_memory_bytes.saturating_sub(held) / 2;
     let bytes = if own.refuses_appends { 0 } else { free.max(1) as u64 };
+    let bytes = bytes.min(own.writable_bytes.unwrap_or(u64::MAX));
     leader_takes_credit(node, view).then_some(Credit { bytes, received: node.last_index() })
 }
 
@@ -182,6 +185,10 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
     }
     if let PeerMessage::Report(report) = message {
         report.judgement.take_if(|_| !levels.is_some_and(|it| it.know(Level::OBSERVATIONS)));
+        let concerns_disk = matches!(report.judgement, Some(Err(it)) if it.concerns_disk());
+        if concerns_disk && !to.is_some_and(|peer| peer.reads_disk_reports) {
+            report.judgement = Some(Err(Shortfall::NoProgress));
+        }
     }
     // A reload makes a witness even at level 0.
     if levels.is_none_or(|levels| levels.know(Level::LOG_STARTS)) {
@@ -261,6 +268,20 @@ mod tests {
             let mut message = PeerMessage::Standing(standing);
             downgrade(&mut message, Some(&peer));
             assert!(matches!(message, PeerMessage::Standing(it) if it.host_format == expected));
+        }
+    }
+
+    #[test]
+    fn a_shortfall_of_the_disk_is_named_only_to_a_peer_that_has_asked_for_it() {
+        for (reads_disk_reports, expected) in
+            [(false, Shortfall::NoProgress), (true, Shortfall::HungDisk)]
+        {
+            let peer = Peer { levels: Some(Levels::OURS), reads_disk_reports, ..Peer::default() };
+            let judged =
+                |it| PeerMessage::Report(Report { judgement: Some(Err(it)), ..Report::default() });
+            let mut message = judged(Shortfall::HungDisk);
+            downgrade(&mut message, Some(&peer));
+            assert_eq!(message, judged(expected));
         }
     }
 

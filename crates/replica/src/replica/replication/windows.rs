@@ -7,11 +7,13 @@ use raft::eraftpb::{Message, MessageType};
 
 use crate::ids::{Level, LogIndex, MemberId, ProcessId, Time};
 use crate::replica::config::ReplicaConfig;
+use crate::replica::disk::is_control;
 use crate::replica::flow::WindowBounds;
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::message::{Report, StateMessage};
 use crate::replica::node::Node;
 use crate::storage::memory::cost;
+use crate::types::disk::DiskState;
 
 #[derive(Clone, Copy)]
 pub enum Direction {
@@ -88,13 +90,15 @@ pub fn open(node: &mut Node, peers: &mut Peers, bounds: WindowBounds, now: Time)
 }
 
 /// Removes the entries from an append to a follower that grants no credit. What is left still tells
-/// the leader where that follower's log ends.
+/// the leader where that follower's log ends. A full disk still takes control entries.
 pub fn withhold_entries(node: &mut Node, peer: &Peer, message: &mut Message) {
     if peer.flow.is_paused() && message.get_msg_type() == MessageType::MsgAppend {
-        if let Some((first, member)) = message.take_entries().first().zip(MemberId::new(message.to))
-        {
+        let is_full = peer.disk.is_some_and(|it| it.state == DiskState::ShortOfSpace);
+        let kept = message.entries.iter().take_while(|it| is_full && is_control(it)).count();
+        if let Some((first, member)) = message.entries.get(kept).zip(MemberId::new(message.to)) {
             node.not_sent(member, LogIndex(first.index));
         }
+        message.entries.truncate(kept);
     }
 }
 

@@ -266,10 +266,11 @@ impl Replica {
             let is_requested = self.cluster.as_deref().is_some_and(|it| it.is_requested(&name));
             if is_requested {
                 self.setbacks.forgive(voter);
+                self.judgement.forgive(voter);
             }
             let stays = !self.registry.is_leaving(voter) && !self.is_drained(voter);
             let works = (can_pause || is_requested)
-                && !self.setbacks.avoids(voter, self.now())
+                && !self.is_avoided(voter)
                 && self.reaches_own_region(voter, &name, assessment.quorum);
             regions.extend((assessment.counts(voter) && stays && works).then_some(name));
         }

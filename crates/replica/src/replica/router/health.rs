@@ -4,19 +4,10 @@ use super::Replica;
 use crate::ids::ProcessId;
 use crate::replica::node::Node;
 use crate::replica::output::Severity;
+use crate::replica::snapshot;
 use crate::types::assessment::Health;
 
 impl Replica {
-    /// Reports the free space on the file system of the data directory, if that is known.
-    pub fn set_free_disk_bytes(&mut self, bytes: Option<u64>) {
-        self.compactor.set_free_bytes(bytes);
-    }
-
-    /// Reports whether the background verification has found damage in the log on disk.
-    pub fn set_log_damaged(&mut self, is_damaged: bool) {
-        self.compactor.set_log_damaged(is_damaged);
-    }
-
     /// Whether each voter has a data directory. That is known only of connected ones from level 10 on.
     pub fn voters_on_disk(&self) -> Vec<(ProcessId, Option<bool>)> {
         let Some(node) = self.node() else { return Vec::new() };
@@ -41,7 +32,7 @@ impl Replica {
         let (policy, view) = (self.policy(), self.snapshot_view());
         Health {
             database: policy.database_state(&view),
-            is_unrecoverable: self.compactor.is_recoverable(policy, &view) == Some(false),
+            is_unrecoverable: self.is_recoverable_in(&view) == Some(false),
             has_stuck_callbacks: self.has_stuck_log_callback()
                 || policy.saver.is_hung(view.now)
                 || self.checks.participant().is_hung(view.now),
@@ -52,7 +43,11 @@ impl Replica {
     }
 
     pub(super) fn is_recoverable(&self) -> Option<bool> {
-        self.node().and(self.compactor.is_recoverable(self.policy(), &self.snapshot_view()))
+        self.node().and(self.is_recoverable_in(&self.snapshot_view()))
+    }
+
+    fn is_recoverable_in(&self, view: &snapshot::View) -> Option<bool> {
+        Some(self.compactor.is_recoverable(self.policy(), view)? && !self.judgement.is_damaged())
     }
 
     /// This replica can neither save nor recover until its host or its disk continues.

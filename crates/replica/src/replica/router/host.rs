@@ -44,6 +44,7 @@ macro_rules! host_view {
             has_stalled_links: $replica
                 .link_report
                 .stalls_without($replica.trimmer.predecessor(), &$replica.config.voters),
+            disk: &$replica.judgement,
             is_on_hold: $replica.hold.is_some(),
             is_drained: $replica.drain.is_drained(),
             is_cut_off_from_shard: $replica.relocation.is_cut_off($replica.now()),

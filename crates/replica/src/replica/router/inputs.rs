@@ -7,6 +7,7 @@ use crate::ids::{
     Files, Levels, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time,
 };
 use crate::replica::bootstrap::{self, Bootstrap};
+use crate::replica::disk::Purpose;
 use crate::replica::host::RaftView;
 use crate::replica::message::{PeerMessage, Report};
 use crate::replica::milestone::Milestone;
@@ -113,6 +114,7 @@ impl Replica {
             leading.observe_followers(node, &mut self.peers, self.snapshots.sources(), now);
         }
         self.observe_own_progress();
+        self.tick_disk(elapsed_ms);
         self.tick_link_report();
         self.tick_setbacks();
         self.tick_drain();
@@ -151,6 +153,7 @@ impl Replica {
             droppable: self.retention.droppable(),
             is_unfit_to_lead: self.impediments().refuses_transfer(),
             refuses_appends: self.refuses_appends(),
+            writable_bytes: Some(self.budget.writable_bytes(Purpose::Ordinary)),
             health: self.health(),
             accepts_logs: self.leads() && self.leader_accepts_logs(),
             is_drained: self.drain.is_drained(),
@@ -283,6 +286,7 @@ impl Replica {
             PeerMessage::Standing(standing) => self.on_standing(from, standing),
             PeerMessage::Raft(lineage, message) => self.on_raft(from, lineage, *message),
             PeerMessage::Report(report) => self.on_report(from, report),
+            PeerMessage::Disk(report) => peer.disk = Some(report),
             PeerMessage::Prefer(request) => self.propose_transfer_request(request),
             PeerMessage::Welcome(lineage, id) => self.on_welcome(from, lineage, id),
             PeerMessage::CutOff { lineage, term, reason } => {
@@ -303,7 +307,7 @@ impl Replica {
         }
     }
 
-    fn on_raft(&mut self, from: ProcessId, lineage: u64, message: Message) {
+    fn on_raft(&mut self, from: ProcessId, lineage: u64, mut message: Message) {
         let sender = self.peers.get(from).and_then(|peer| peer.member_in(lineage));
         if self.is_excluded()
             || self.lineage_id() != Some(lineage)
@@ -329,6 +333,9 @@ impl Replica {
             }
             _ => false,
         };
+        if !is_dropped && message.get_msg_type() == MessageType::MsgAppend {
+            self.fit_append(&mut message);
+        }
         if self.links.is_suspected()
             && message.entries.iter().any(|it| it.term == message.term && !it.data.is_empty())
         {
@@ -476,6 +483,7 @@ impl Replica {
     /// The write with this id, and all before it, are on disk.
     pub fn persisted(&mut self, write: u64) {
         self.with_node(|node| node.persisted(write));
+        self.budget.written(write);
         self.announce_identity();
         self.observe_new_role();
     }

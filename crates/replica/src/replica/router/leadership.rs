@@ -1,5 +1,7 @@
 //! Routes the events that decide who leads to `election/`, `transfer/` and `timing/`.
 
+use std::collections::BTreeMap;
+
 use raft::eraftpb::Message;
 
 use super::{shard_view, Replica};
@@ -132,10 +134,23 @@ impl Replica {
         let stays = |&it: &ProcessId| {
             !self.registry.is_leaving(it) && !self.registry.is_removed(it) && !self.is_drained(it)
         };
-        self.transfer_requests
-            .preferred()
-            .filter(stays)
-            .filter(|&it| !self.setbacks.avoids(it, self.now()))
+        self.transfer_requests.preferred().filter(stays).filter(|&it| !self.is_avoided(it))
+    }
+
+    /// Leadership does not move to `process` merely because it is preferred.
+    pub(super) fn is_avoided(&self, process: ProcessId) -> bool {
+        self.setbacks.avoids(process, self.now()) || self.judgement.is_shunned(process)
+    }
+
+    /// The voters to which leadership would otherwise return, with the milliseconds that are left.
+    pub(super) fn avoided(&self) -> Vec<(ProcessId, u64)> {
+        let attracts =
+            |it| self.cluster.is_some() || self.transfer_requests.preferred() == Some(it);
+        let mut avoided = BTreeMap::from_iter(self.setbacks.avoided(self.now()));
+        for (process, ms) in self.judgement.shunned(self.now()).filter(|&(it, _)| attracts(it)) {
+            avoided.entry(process).and_modify(|known| *known = ms.max(*known)).or_insert(ms);
+        }
+        avoided.into_iter().collect()
     }
 
     fn election_view(&self) -> election::View {
@@ -284,6 +299,10 @@ impl Replica {
                 && !impediments.has(Impediment::Drained)
                 && !impediments.has(Impediment::BeingRemoved)
             {
+                _ if impediments.yields_for_disk() => {
+                    let is_no_better = |it: &ProcessId| !self.judgement.successors().contains(it);
+                    self.config.voters.iter().copied().filter(is_no_better).collect()
+                }
                 true => self.setbacks.avoided(view.now).into_iter().map(|(it, _)| it).collect(),
                 false => Vec::new(),
             },
@@ -297,7 +316,7 @@ impl Replica {
                 node,
                 &view,
                 (sources, paused_for),
-                &self.retention,
+                (&self.retention, &self.judgement),
                 keeps_up,
             ),
         })
@@ -370,6 +389,7 @@ impl Replica {
             self.checks.transfer_requested();
             if let Some(process) = request.preferred {
                 self.setbacks.forgive(process);
+                self.judgement.forgive(process);
             }
         }
         if applied == Applied::Changes && self.cluster_epoch().is_none() {

@@ -36,7 +36,9 @@ impl Replica {
         let (gone, is_full) =
             self.dispatcher.memory(Some(node)).pressure(is_on_disk, dropped, followers.droppable);
         // Every member compacts its disk only as far as this allows, however much memory it has.
-        let is_full = is_full || self.compactor.is_far_behind(followers.droppable);
+        let is_full = is_full
+            || self.compactor.is_far_behind(followers.droppable)
+            || self.compactor.is_nearly_full() && self.compactor.is_enabled(self.policy());
         // A leader whose callback may hang gives up nobody, because it may need a successor.
         let is_full = is_full && !followers.impediments.has(Impediment::SlowCallback);
         let mut others = followers.standpoints();

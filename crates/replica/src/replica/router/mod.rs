@@ -11,7 +11,8 @@
 //! - `links.rs`: which links work, and where leadership should therefore be
 //! - `host.rs`: the gate for the host's logs, its pauses and stops, and held logs
 //! - `cluster.rs`: the reports, openings and releases of a shard in a cluster
-//! - `health.rs`: this replica's own disk, callbacks and links
+//! - `health.rs`: stalls of this replica's own disk, callbacks and links
+//! - `disk.rs`: the judgement of the disk, and the space for the Raft log
 //! - `readiness.rs`: whether it would count, by its own judgement
 //! - `lineage.rs`: how this process joins and leaves a lineage
 //! - `histories.rs`: members of that lineage with another history
@@ -26,6 +27,7 @@ mod checks;
 mod cluster;
 mod control;
 mod discovery;
+mod disk;
 mod drain;
 mod entries;
 mod health;
@@ -58,6 +60,7 @@ use super::bootstrap::{
 use super::cluster::{Cluster, Relocation, ShardLinks};
 use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
 use super::digest::Checks;
+use super::disk::{Budget, Judgement};
 use super::election::{Election, ElectionTimeout};
 use super::host::Host;
 use super::leader::{Followers, Leading};
@@ -160,6 +163,8 @@ pub struct Replica {
     setbacks: Setbacks,
     drain: Drain,
     disk: DiskMonitor,
+    judgement: Judgement,
+    budget: Budget,
     syncs: SyncSchedule,
     callbacks: CallbackMonitor,
     own_progress: OwnProgress,
@@ -226,6 +231,8 @@ impl Replica {
             drain: Drain::default(),
             syncs: SyncSchedule::default(),
             disk: DiskMonitor::new(config.timing.tick_ms),
+            judgement: Judgement::new(config.me),
+            budget: Budget::default(),
             callbacks: CallbackMonitor::default(),
             own_progress: OwnProgress::default(),
             replay_meter: ReplayMeter::new(config.limits.replay_window_ms()),
@@ -274,12 +281,13 @@ impl Replica {
             host_format: self.host_format(),
             cluster,
             voters_on_disk: self.voters_on_disk(),
+            disk: self.disk_status(),
             backlog_cause: self.backlog_cause(),
             own_shortfall: self.own_shortfall(),
             leader_accepts_logs: self.leader_accepts_logs(),
             is_announced: self.host.is_announced(),
             is_drained: self.drain.is_drained(),
-            avoided: self.setbacks.avoided(self.now()),
+            avoided: self.avoided(),
             level: self.level(),
             preferred: self
                 .transfer_requests
@@ -387,6 +395,7 @@ impl Replica {
             quorum_lost_ms: self.quorum.lost_ms(self.now()),
             has_forced_new_cluster: self.incarnation.has_forced_new_cluster,
             has_stalled_disk: self.has_stalled_disk(),
+            space_wait: self.space_wait(),
             is_recoverable: self.is_recoverable(),
             awaits_first_campaign: self.election.awaits_first_campaign(self.now()),
             impediments: self.impediments(),
@@ -505,6 +514,7 @@ impl Replica {
         let standing = self.standing();
         for peer in self.peers.connected_processes() {
             self.send(peer, PeerMessage::Standing(standing.clone()));
+            self.send_disk_report(peer);
         }
     }
 

@@ -249,7 +249,9 @@ impl Replica {
             checkpoint_progress: self
                 .compactor
                 .checkpoint_progress(policy, entries_after)
-                .filter(|_| self.config.levels.know(Level::LIGHT_CHECKPOINTS)),
+                .filter(|_| self.config.levels.know(Level::LIGHT_CHECKPOINTS))
+                .filter(|_| !self.judgement.is_damaged()),
+            is_short_of_space: self.space_wait().is_some(),
             will_drop_entries: self.will_drop_entries(),
         }
     }
@@ -556,8 +558,11 @@ impl Replica {
             return;
         }
         let view = self.snapshot_view();
-        let delivered = self.retention.droppable().min(self.dispatcher.delivered_index());
-        let limit = self.compactor.limit(policy, &view).min(delivered);
+        let mut limit = self.compactor.limit(policy, &view).min(self.dispatcher.delivered_index());
+        // The leader may have more space, and keep its log for a slow member much longer.
+        if !view.is_short_of_space {
+            limit = limit.min(self.retention.droppable());
+        }
         let Some(furthest) = self.compactor.target(view.entries_after, |index| index <= limit)
         else {
             return;

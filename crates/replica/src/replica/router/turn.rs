@@ -5,6 +5,7 @@ use raft::eraftpb::{Entry, EntryType, Message};
 
 use super::Replica;
 use crate::ids::{LogIndex, MemberId, Term};
+use crate::replica::disk::Purpose;
 use crate::replica::host::Impediment;
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::dispatcher::{Content, Pass};
@@ -79,6 +80,7 @@ impl Replica {
             // Otherwise this turn's entries could make the next turn refuse appends.
             self.evict_entries();
         }
+        self.budget.end_turn();
         self.end_credit_if_full();
         self.report_to_cluster();
         self.direct_host();
@@ -158,6 +160,7 @@ impl Replica {
         let has_space = !memory.is_full() || may_use_reserve() && memory.has_reserve();
         node.is_leader()
             && has_space
+            && self.proposable_bytes() > proposed_bytes as u64
             && leading.pacing.allows(node.last_index(), |learner| node.matched(learner))
             && self.host.is_announced()
             && !self.transfer.has_called()
@@ -168,9 +171,11 @@ impl Replica {
     fn propose_queued(&mut self) {
         let mut proposed_bytes = 0;
         while self.may_propose(proposed_bytes) && self.outbox.has_proposals() {
+            let writable = self.proposable_bytes() - proposed_bytes as u64;
+            let bytes = writable.min(self.config.limits.proposal_bytes() as u64) as usize;
             let Some(node) = self.phase.node_mut() else { return };
             let term = node.term();
-            let chunks = self.outbox.take(term, self.config.limits.proposal_bytes());
+            let chunks = self.outbox.take(term, bytes);
             let Some(first) = node.propose(chunks.iter().map(|chunk| chunk.bytes.clone())) else {
                 return self.outbox.put_back(chunks);
             };
@@ -227,7 +232,10 @@ impl Replica {
         };
         let is_in_memory = !node.applies_from_disk();
         let pass = node.pass(applying);
-        self.out.writes.extend(pass.write);
+        if let Some(write) = pass.write {
+            self.budget.write_issued(&write);
+            self.out.writes.push(write);
+        }
         self.send_raft_messages(pass.messages);
         self.open_windows();
         if let Some(start) = pass.start {
@@ -299,7 +307,9 @@ impl Replica {
 
     /// Until the next tick, acknowledgements would keep opening the leader's window.
     fn end_credit_if_full(&mut self) {
-        if self.reporter.has_granted_credit() && self.refuses_appends() {
+        let is_full =
+            || self.refuses_appends() || self.budget.writable_bytes(Purpose::Ordinary) == 0;
+        if self.reporter.has_granted_credit() && is_full() {
             self.evict_entries();
             self.send_reports();
         }

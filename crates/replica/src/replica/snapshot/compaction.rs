@@ -2,7 +2,8 @@
 //!
 //! Each replica writes its own checkpoints at its last applied entry, whatever the snapshots are
 //! doing. Any snapshot at or after a checkpoint then makes the log before it unnecessary. The newest
-//! checkpoint is not used, so that a follower that was briefly away can still catch up from the log.
+//! checkpoint is used only if the disk is nearly full, so that a follower that was briefly away can
+//! still catch up from the log.
 //!
 //! Only below level 11 does a checkpoint rewrite the entries after its index.
 
@@ -24,6 +25,7 @@ pub struct Compaction {
     rewritten_bytes: u64,
     /// `log_bytes` is out of date until the write with this id is on disk.
     last_write: u64,
+    uses_newest: bool,
 }
 
 impl Compaction {
@@ -33,6 +35,10 @@ impl Compaction {
 
     pub fn set_log_bytes(&mut self, bytes: u64) {
         self.log_bytes = bytes;
+    }
+
+    pub fn set_uses_newest(&mut self, uses_newest: bool) {
+        self.uses_newest = uses_newest;
     }
 
     pub fn newest(&self) -> Option<LogIndex> {
@@ -65,7 +71,8 @@ impl Compaction {
     }
 
     fn candidates(&self) -> impl DoubleEndedIterator<Item = LogIndex> + '_ {
-        self.checkpoints.iter().copied().take(self.checkpoints.len().saturating_sub(1))
+        let count = self.checkpoints.len().saturating_sub(usize::from(!self.uses_newest));
+        self.checkpoints.iter().copied().take(count)
     }
 
     /// The lowest index of a snapshot that would be more useful than the `stored` one: it lets a

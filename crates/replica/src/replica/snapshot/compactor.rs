@@ -7,6 +7,7 @@
 
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot, Term};
 use crate::replica::config::ReplicaConfig;
+use crate::replica::disk::Slack;
 use crate::replica::log_start::{LogStart, StreamStart};
 use crate::replica::node::Node;
 use crate::replica::output::Write;
@@ -20,8 +21,8 @@ use super::policy::Policy;
 /// The log is kept for a member that has stopped until it is this many checkpoints behind.
 const CHECKPOINTS_FOR_STOPPED: usize = 3;
 
-/// A disk with less free space than this, or half of `raft.log_disk_bytes`, is nearly full.
-const NEARLY_FULL_BYTES: u64 = 8 << 20;
+/// The log spans up to three distances between checkpoints, so this many leave one to spare.
+const DISTANCES_PER_DISK: u64 = 4;
 
 /// A follower that lacks entries which compaction would remove.
 #[derive(Clone, Copy, Debug)]
@@ -38,10 +39,10 @@ pub struct Compactor {
     own_partitions: Vec<PartitionId>,
     has_all_partitions: bool,
     is_durable: bool,
-    /// The least distance between checkpoints.
+    /// The least distance between checkpoints, if the disk has space for it.
     log_disk_bytes: u64,
-    free_bytes: Option<u64>,
-    is_log_damaged: bool,
+    /// As of the last tick.
+    slack: Option<Slack>,
     replay_mark: LogIndex,
     /// No member lacks the entries up to this one.
     unneeded: LogIndex,
@@ -56,8 +57,7 @@ impl Compactor {
             has_all_partitions: config.has_all_partitions(),
             is_durable: config.durable,
             log_disk_bytes: config.limits.log_disk_bytes,
-            free_bytes: None,
-            is_log_damaged: false,
+            slack: None,
             replay_mark: LogIndex(0),
             unneeded: LogIndex(0),
         }
@@ -74,17 +74,14 @@ impl Compactor {
         self.host_files.set_log_start(start);
     }
 
-    pub fn set_free_bytes(&mut self, bytes: Option<u64>) {
-        self.free_bytes = bytes;
+    pub fn set_slack(&mut self, slack: Option<Slack>) {
+        self.slack = slack;
+        self.checkpoints.set_uses_newest(self.is_nearly_full());
     }
 
     /// No member lacks the entries up to `unneeded`.
     pub fn set_replay_mark(&mut self, mark: LogIndex, unneeded: LogIndex) {
         (self.replay_mark, self.unneeded) = (mark, unneeded);
-    }
-
-    pub fn set_log_damaged(&mut self, is_damaged: bool) {
-        self.is_log_damaged = is_damaged;
     }
 
     /// Whether the data directory alone rebuilds the database. `None` without a data directory.
@@ -94,8 +91,7 @@ impl Compactor {
             || self.host_files.reach_log(&self.own_partitions);
         // A restart would load a discredited snapshot, unless the host's own files are newer.
         let is_wrong = policy.doubt().has_discredited_snapshot() && !self.host_files.exist();
-        let is_recoverable = is_recoverable && !is_wrong && !self.is_log_damaged;
-        self.is_durable.then_some(is_recoverable)
+        self.is_durable.then_some(is_recoverable && !is_wrong)
     }
 
     /// The size of the log since its last checkpoint. It is out of date until that is on disk.
@@ -165,8 +161,20 @@ impl Compactor {
         self.replay_mark > LogIndex(0) && self.follows_snapshots(policy)
     }
 
+    /// How much the log grows between two checkpoints.
+    pub fn distance_bytes(&self, policy: Policy<'_>) -> u64 {
+        self.fitted(self.log_disk_bytes.max(policy.catalog.bytes()))
+    }
+
+    /// Shortens a distance to what the disk has space for. The log is removed in whole segments.
+    fn fitted(&self, distance_bytes: u64) -> u64 {
+        let Some(slack) = self.slack else { return distance_bytes };
+        let capacity = slack.log_bytes.saturating_add_signed(slack.bytes);
+        distance_bytes.min((capacity / DISTANCES_PER_DISK).max(slack.segment_bytes))
+    }
+
     pub fn is_checkpoint_near(&self, policy: Policy<'_>) -> bool {
-        self.is_enabled(policy) && self.checkpoints.growth() >= self.log_disk_bytes / 2
+        self.is_enabled(policy) && self.checkpoints.growth() >= self.fitted(self.log_disk_bytes) / 2
     }
 
     /// If a checkpoint at `applied` is due, returns how many bytes it may rewrite.
@@ -176,10 +184,10 @@ impl Compactor {
         applied: LogIndex,
         is_between_logs: impl FnOnce() -> bool,
     ) -> Option<usize> {
-        if self.checkpoints.growth() < self.log_disk_bytes || !self.is_enabled(policy) {
+        let distance = self.distance_bytes(policy);
+        if self.checkpoints.growth() < distance || !self.is_enabled(policy) {
             return None;
         }
-        let distance = self.log_disk_bytes.max(policy.catalog.bytes());
         let allowance = self.checkpoints.checkpoint_allowance(applied, distance)?;
         // After a restart, a host with its own files is given the logs from a checkpoint on.
         (!self.host_files.exist() || is_between_logs()).then_some(allowance)
@@ -216,15 +224,13 @@ impl Compactor {
     }
 
     /// How close the next checkpoint is. `None` if compaction cannot wait until then: its snapshot
-    /// is overdue, the disk is filling up, or the Raft log is damaged.
+    /// is overdue, or the disk is filling up.
     pub fn checkpoint_progress(&self, policy: Policy<'_>, entries_after: LogIndex) -> Option<u64> {
-        let distance = self.log_disk_bytes.max(policy.catalog.bytes()).max(1);
+        let distance = self.distance_bytes(policy).max(1);
         let growth = self.checkpoints.growth().min(distance);
-        let needed_bytes = distance - growth + policy.catalog.bytes() + self.reserve_bytes();
         let is_pressing = self.need(policy, entries_after).is_some_and(|index| {
             self.checkpoints.checkpoints_after(index) > 1
-                || self.free_bytes.is_some_and(|free| free < needed_bytes)
-                || self.is_log_damaged
+                || self.has_less_slack_than(distance - growth + distance / 2)
         });
         (!is_pressing).then_some(growth.saturating_mul(WHOLE_INTERVAL) / distance)
     }
@@ -277,12 +283,13 @@ impl Compactor {
             || laggard.has_stopped && can_rebuild && self.is_far_behind(laggard.matched))
     }
 
-    fn is_nearly_full(&self) -> bool {
-        self.free_bytes.is_some_and(|free| free < self.reserve_bytes())
+    /// The writers will soon have to wait, so the log is kept for nobody.
+    pub fn is_nearly_full(&self) -> bool {
+        self.has_less_slack_than(self.fitted(self.log_disk_bytes) / 2)
     }
 
-    fn reserve_bytes(&self) -> u64 {
-        NEARLY_FULL_BYTES.max(self.log_disk_bytes / 2)
+    fn has_less_slack_than(&self, bytes: u64) -> bool {
+        self.slack.is_some_and(|slack| slack.bytes.max(0).unsigned_abs() < bytes)
     }
 
     /// The log after `index` is much longer than compaction would normally leave it.

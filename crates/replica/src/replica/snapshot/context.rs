@@ -96,6 +96,8 @@ pub struct View {
     pub compaction_need: Option<LogIndex>,
     /// The millionths of the way from the last checkpoint to the next. `None` forbids pacing.
     pub checkpoint_progress: Option<u64>,
+    /// The replica takes no logs until it has compacted, or until its followers have.
+    pub is_short_of_space: bool,
     /// The log in memory is about to lose entries, so a replica may soon need a snapshot.
     pub will_drop_entries: bool,
 }

@@ -130,7 +130,8 @@ impl Scheduler {
             self.starved_since = self.starved_since.or(was_starved_since);
             return None;
         }
-        if !is_urgent && is_recent(self.last_work, longest_save_ms.min(REST_MS_MAX))
+        let may_rest = !is_urgent && !view.is_short_of_space;
+        if may_rest && is_recent(self.last_work, longest_save_ms.min(REST_MS_MAX))
             || view.is_transferring
         {
             return None;

@@ -18,6 +18,8 @@ const AGREEMENT_MS: u64 = 1_000;
 const LATE_ELECTIONS: u64 = 10;
 /// Most new members catch up sooner than this.
 const CATCHING_UP_MS: u64 = 10_000;
+/// A replica that is short of space has usually compacted its Raft log within this time.
+const COMPACTION_MS: u64 = 3_000;
 /// Processes that are stopped together shut down within this time of each other.
 const SHUTDOWN_MS: u64 = 10_000;
 
@@ -36,6 +38,7 @@ pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
     match what {
         WaitsFor::Nothing | WaitsFor::HandOver | WaitsFor::Disk | WaitsFor::HostState => None,
         WaitsFor::Shutdown => Some(0),
+        WaitsFor::NeededMember if view.space_wait.is_some() => Some(COMPACTION_MS),
         WaitsFor::Restart if view.is_on_hold => Some(0),
         WaitsFor::MajorityToForm
             if view.phase.bootstrap().is_some_and(|it| it.has_majority(&view.shard)) =>
@@ -294,6 +297,11 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
              them without data. To join that shard instead, restart this process with an empty \
              data directory",
             list(Hold::cause(node, &view.shard).into_iter())
+        ),
+        WaitsFor::NeededMember if view.space_wait.is_some() => format!(
+            "the writers wait, because a majority needs {}, whose disk is short of space; free or \
+             add space there",
+            list(super::stalls::short_of_space(view))
         ),
         WaitsFor::Majority if node.is_blank() => explain_blank(view, node),
         WaitsFor::Majority if !stopped_voters(view, node).is_empty() => {

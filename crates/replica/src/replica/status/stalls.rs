@@ -6,6 +6,7 @@ use crate::replica::leader::Followers;
 use crate::replica::lineage::Member;
 use crate::replica::node::Node;
 use crate::replica::output::WaitsFor;
+use crate::types::disk::DiskState;
 use crate::types::snapshot::{Advert, DatabaseState, Stall};
 
 use super::view::View;
@@ -21,6 +22,10 @@ pub fn diagnose(view: &View) -> Vec<Stall> {
     let policy = view.snapshots;
     let stalled_ms = leading.stalled_ms(view.shard.now);
     match waits_for(view) {
+        _ if view.space_wait.is_some() => {
+            let stall = |process| Stall { process, reason: "is short of disk space" };
+            short_of_space(view).map(stall).collect()
+        }
         _ if view.impediments.has(Impediment::Adopting) => {
             own("is preparing the snapshot that the others need")
         }
@@ -53,6 +58,14 @@ pub fn diagnose(view: &View) -> Vec<Stall> {
             stalls
         }
     }
+}
+
+/// The connected voters, including this one, whose disks are short of space.
+pub fn short_of_space<'a>(view: &'a View) -> impl Iterator<Item = ProcessId> + 'a {
+    view.shard.config.voters.iter().copied().filter(|&voter| match view.shard.peers.get(voter) {
+        Some(peer) => peer.disk.is_some_and(|it| it.state == DiskState::ShortOfSpace),
+        None => view.impediments.has(Impediment::ShortOfSpace),
+    })
 }
 
 fn lagging_voters(node: &Node) -> impl Iterator<Item = &Member> {

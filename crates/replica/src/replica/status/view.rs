@@ -6,7 +6,7 @@ use crate::replica::leader::Followers;
 use crate::replica::logs::dispatcher::Dispatcher;
 use crate::replica::logs::history::History;
 use crate::replica::logs::retention::Retention;
-use crate::replica::output::Role;
+use crate::replica::output::{Role, WaitsFor};
 use crate::replica::phase::Phase;
 use crate::replica::{membership, snapshot};
 
@@ -35,6 +35,8 @@ pub struct View<'a> {
     pub has_forced_new_cluster: bool,
     /// A write has held it up for an election timeout.
     pub has_stalled_disk: bool,
+    /// Whose lack of disk space keeps it from taking logs.
+    pub space_wait: Option<WaitsFor>,
     /// It still leaves the first campaign to another process.
     pub awaits_first_campaign: bool,
 }

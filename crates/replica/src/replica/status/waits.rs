@@ -57,6 +57,7 @@ fn member_waits_for(node: &Node, view: &View) -> WaitsFor {
         _ if node.leader().is_none() && node.applies_from_disk() => WaitsFor::Replay,
         _ if view.has_stalled_disk => WaitsFor::Disk,
         _ if node.leader().is_none() => WaitsFor::Election,
+        _ if view.space_wait.is_some() => view.space_wait.unwrap_or_default(),
         _ if view.is_transferring => WaitsFor::HandOver,
         _ if node.is_leader() && !shard.has_database => WaitsFor::Database,
         _ if view.is_loading => WaitsFor::HostState,

@@ -90,7 +90,7 @@ impl DiskMonitor {
         Some(best.process)
     }
 
-    fn stalled_ms(&self) -> Option<u64> {
+    pub fn stalled_ms(&self) -> Option<u64> {
         self.stall.map(|(_, ticks)| ticks * self.tick_ms)
     }
 }

@@ -39,7 +39,8 @@ pub struct View {
     /// behind that the host has not been announced for `raft.slow_member_ms`.
     pub is_held_up_by_host: bool,
     /// The voters on which leadership keeps failing, if this leader's host executes although its
-    /// database is not clean, and the operator has not asked it to leave.
+    /// database is not clean, and the operator has not asked it to leave. If it yields only because
+    /// of its disk: those whose disks are no better.
     pub avoided: Vec<ProcessId>,
     /// A callback does not return, and the Raft log has also used the reserve for a transfer.
     pub is_stuck_without_memory: bool,
@@ -75,6 +76,10 @@ pub struct Follower {
     pub is_drained: bool,
     /// Its entries would not reach a majority without this leader.
     pub has_stalled_links: bool,
+    /// Its disk is neither hung nor short of space.
+    pub takes_logs: bool,
+    /// It was one of those, or slow, in the last minute.
+    pub had_disk_fault: bool,
     /// The last entry that it has acknowledged. `None` if it is not in the Raft configuration.
     pub matched: Option<LogIndex>,
     /// It needs entries from before the start of the leader's log.

@@ -1,6 +1,7 @@
 //! Describes the connected members as candidates for a transfer.
 
 use crate::ids::{LogIndex, ProcessId};
+use crate::replica::disk::Judgement;
 use crate::replica::logs::retention::Retention;
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::membership::View;
@@ -15,7 +16,7 @@ pub fn followers(
     node: &Node,
     view: &View,
     (sources, paused_for): (&Sources, Option<ProcessId>),
-    retention: &Retention,
+    (retention, disks): (&Retention, &Judgement),
     keeps_up: impl Fn(LogIndex) -> bool,
 ) -> Vec<Follower> {
     let follower = |(process, peer): (ProcessId, &Peer)| {
@@ -32,6 +33,8 @@ pub fn followers(
             has_stalled_links: peer.observations().is_some_and(|it| {
                 it.links.stalls_without(Some(view.config.me), &view.config.voters)
             }),
+            takes_logs: peer.disk.is_none_or(|it| it.state.takes_logs()),
+            had_disk_fault: disks.is_shunned(process),
             matched: node.progress(member).map(|progress| LogIndex(progress.matched)),
             is_outrun: node.has_outrun(member),
             was_abandoned: retention.has_abandoned(member),

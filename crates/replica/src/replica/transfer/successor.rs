@@ -11,7 +11,7 @@ use crate::types::message::Report;
 const CAUGHT_UP_ENTRIES: u64 = 16;
 
 /// A reachable voter that has reported to this leader, is not shutting down, and has working
-/// callbacks and links.
+/// callbacks, links and storage.
 struct Successor<'a> {
     follower: &'a Follower,
     report: Report,
@@ -28,9 +28,9 @@ impl Successor<'_> {
         self.follower.matched.unwrap_or_default()
     }
 
-    /// A follower that is about to stop, or whose entries may not arrive, is the last choice.
+    /// A follower that is about to stop, or whose links or disk have failed, is the last choice.
     fn is_last_choice(&self) -> bool {
-        self.follower.is_drained || self.follower.has_stalled_links
+        self.follower.is_drained || self.follower.has_stalled_links || self.follower.had_disk_fault
     }
 
     /// A log start brings a follower close to the end of the log even if no entry can reach it.
@@ -68,6 +68,7 @@ fn successors(view: &View) -> impl Iterator<Item = Successor<'_>> {
         let is_recent = |at| view.now.millis_since(at) < view.election_ms;
         let is_available = follower.is_voter
             && follower.heard.is_some_and(is_recent)
+            && follower.takes_logs
             && !follower.is_shutting_down;
         let is_sick = |report: &Report| {
             report.health.is_some_and(|it| it.has_stuck_callbacks || it.has_faulty_link)

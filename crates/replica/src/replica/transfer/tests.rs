@@ -29,6 +29,8 @@ fn view() -> View {
         is_paused_for: false,
         is_drained: false,
         has_stalled_links: false,
+        takes_logs: true,
+        had_disk_fault: false,
     };
     View {
         now: Time(0),

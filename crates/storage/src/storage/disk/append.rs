@@ -164,12 +164,12 @@ impl DiskLog {
         index.set_outlines(outlines);
         let shared = Arc::new(Shared::new(directory, index));
         let (snapshots, state) = SnapshotStore::recover(shared.directory.clone(), spares.clone(), options.segment_bytes, found.is_compacted())?;
-        let recovered = recovered(&found, &shared, state, tail)?;
+        let recovered = recovered(&found, Reader { shared: shared.clone(), room_left: spares.room_left().clone() }, state, tail)?;
         let length = |number| recovery::length(&shared.directory, &[number]);
         let lengths = SegmentLengths::recover(options.segment_bytes, (found.first_segment, found.segment.number), length)?;
         let workshop = Workshop { spare_bytes: lengths.of(found.segment.number + 1), ..workshop };
         let preparer = Preparer::start(workshop, options.prepare, found.segment.number + 1)?;
-        let mut upkeep = Upkeep::start(&shared.directory, spares.clone(), preparer.room_left().clone(), options.prepare)?;
+        let mut upkeep = Upkeep::start(&shared.directory, spares.clone(), options.prepare)?;
         if found.first_segment > 1 {
             upkeep.remove_before(found.first_segment, 0);
         }
@@ -284,7 +284,7 @@ impl DiskLog {
 
     /// Reads entries, from any thread, while this log goes on appending.
     pub fn reader(&self) -> Box<dyn OlderEntries> {
-        Box::new(Reader { shared: self.shared.clone() })
+        Box::new(Reader { shared: self.shared.clone(), room_left: self.room_left() })
     }
 
     /// By what its directory is known, to be looked for without this log.
@@ -402,7 +402,7 @@ impl DiskLog {
 
     fn publish_size(&self) {
         let full_bytes = self.lengths.total(self.first_segment, self.segment.number);
-        self.preparer.room_left().set_log_bytes(full_bytes + self.offset);
+        self.preparer.room_left().set_log_bytes(full_bytes + self.offset, self.room_bytes());
     }
 
     /// The log begins with the checkpoint at this index from now on. One that is not there any more changes nothing: the next
@@ -757,7 +757,7 @@ fn first_segment(workshop: &Workshop, options: &DiskOptions, meta: &Meta) -> Res
 /// What the replica is told.
 fn recovered(
     found: &Found,
-    shared: &Arc<Shared>,
+    reader: Reader,
     state: Option<KeptState>,
     tail: Vec<Entry>,
 ) -> Result<Option<Recovered>, DiskError> {
@@ -768,11 +768,11 @@ fn recovered(
         let what = "the log has no membership record for this process";
         return Err(DiskError::corrupt(&found.segment.path, found.end, what));
     };
-    let last_index = shared.index.read().last_index();
+    let last_index = reader.shared.index.read().last_index();
     let mut hard_state = found.hard_state.clone();
     // The commit index is written along with, or before, entries that the crash may have taken.
     hard_state.commit = hard_state.commit.min(last_index);
-    let older = (last_index > 0).then(|| Box::new(Reader { shared: shared.clone() }) as Box<dyn OlderEntries>);
+    let older = (last_index > 0).then(|| Box::new(reader) as Box<dyn OlderEntries>);
     let start = found.log_start.clone();
     let checkpoints = found.checkpoints.iter().map(|checkpoint| checkpoint.start.index).collect();
     let host_has = Vec::new();

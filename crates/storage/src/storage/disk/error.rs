@@ -170,6 +170,21 @@ impl DiskError {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 
+    /// Whether the medium has failed, as opposed to a limit or a permission.
+    pub(super) fn is_failure_of_disk(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if matches!(Errno::from_io_error(source), Some(Errno::IO | Errno::ROFS | Errno::UCLEAN | Errno::BADMSG)))
+    }
+
+    /// The number of the segment that this error of a read shows to be damaged or missing.
+    pub(super) fn damaged_segment(&self) -> Option<u32> {
+        let path = match self {
+            Self::Corrupt { path, .. } => path,
+            Self::Io { path, .. } if self.is_failure_of_disk() || self.is_not_found() => path,
+            _ => return None,
+        };
+        super::segment::parse_name(path.file_name()?.to_str()?)
+    }
+
     /// The system had no file handle to give: what could not be read is as it was.
     pub fn is_passing(error: &io::Error) -> bool {
         let source = match error.get_ref().and_then(|inner| inner.downcast_ref::<Self>()) {

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use super::background::Background;
 use super::error::DiskError;
-use super::room::{Room, RoomLeft, SEGMENTS_FEW};
+use super::room::{Room, RoomLeft};
 use super::segment::Segment;
 use super::workshop::{EmptySegment, Workshop, FILL_BYTES};
 use super::Prepare;
@@ -24,6 +24,8 @@ use super::Prepare;
 const SMALL_SYNC_BYTES: u64 = 128 << 10;
 /// Other programs can fill the disk too, so free space is also checked while no segment is completed.
 const FREE_SPACE_INTERVAL: Duration = Duration::from_secs(5);
+/// The same while little is free, because the writers may be waiting for more.
+const LOW_SPACE_INTERVAL: Duration = Duration::from_millis(20);
 
 type Reply<T> = SyncSender<Result<T, DiskError>>;
 
@@ -59,7 +61,7 @@ pub(super) struct Preparer {
 impl Preparer {
     /// Starts on the segment `next`, if `mode` has a thread.
     pub fn start(workshop: Workshop, mode: Prepare, next: u32) -> Result<Self, DiskError> {
-        let room_left = Arc::new(RoomLeft::new(workshop.segment_bytes));
+        let room_left = workshop.spares.room_left().clone();
         let is_filling = Arc::new(AtomicBool::new(false));
         let spawn = || {
             let worker = Worker {
@@ -182,10 +184,10 @@ struct Worker {
 impl Worker {
     fn run(mut self, requests: &Receiver<Request>) {
         loop {
-            if self.room_looked_at.elapsed() >= FREE_SPACE_INTERVAL {
+            if self.room_looked_at.elapsed() >= self.interval() {
                 self.look_at_room();
             }
-            let timeout = FREE_SPACE_INTERVAL.saturating_sub(self.room_looked_at.elapsed());
+            let timeout = self.interval().saturating_sub(self.room_looked_at.elapsed());
             match requests.recv_timeout(timeout) {
                 Ok(request) => self.handle(request),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -194,6 +196,15 @@ impl Worker {
         }
         if let Some(unused) = &self.ready {
             self.workshop.withdraw(unused);
+        }
+    }
+
+    /// Only this thread measures the free space, so that an older figure cannot replace a newer one.
+    fn interval(&self) -> Duration {
+        let limit = self.room_left.spare_limit().saturating_mul(2);
+        match self.room_left.bytes() {
+            Some(free) if free < limit => LOW_SPACE_INTERVAL,
+            _ => FREE_SPACE_INTERVAL,
         }
     }
 
@@ -209,6 +220,7 @@ impl Worker {
                 self.is_filling.store(false, Ordering::Relaxed);
             }
             Request::Take(reply) => {
+                self.room_left.set_prepared_bytes(0);
                 let ready = self.ready.take().filter(|it| it.is_in(&self.workshop.directory));
                 let made = ready.map_or_else(|| self.workshop.make(self.number), Ok);
                 let _ = reply.send(made.map(EmptySegment::into_segment));
@@ -245,12 +257,14 @@ impl Worker {
         self.room_looked_at = Instant::now();
         spares.keep_reserve();
         let Some(free_bytes) = directory
-            .free_up(SEGMENTS_FEW * segment_bytes)
+            .free_up(self.room_left.lease_limit())
             .map(|free| free.saturating_add(spares.bytes()))
         else {
             return;
         };
         self.room_left.set_free_bytes(free_bytes);
+        self.room_left
+            .set_prepared_bytes(self.ready.as_ref().map_or(0, |_| self.workshop.spare_bytes));
         let seconds_left = self.room_left.seconds();
         self.room.is_cut = self.room_left.is_cut();
         let (line, path) =

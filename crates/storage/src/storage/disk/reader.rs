@@ -18,6 +18,7 @@ use super::error::DiskError;
 use super::index::{LogIndex, Span, SPACING_BYTES};
 use super::outlines::Outlines;
 use super::record::{Batch, Header, Kind, Position, Sections};
+use super::room::RoomLeft;
 use super::segment::{Scanner, Segment};
 use crate::storage::OlderEntries;
 
@@ -185,11 +186,16 @@ impl Wanted {
 /// The log's entries, for the replica.
 pub(super) struct Reader {
     pub shared: Arc<Shared>,
+    pub room_left: Arc<RoomLeft>,
 }
 
 impl OlderEntries for Reader {
     fn read(&self, low: u64, high: u64, max_bytes: u64) -> io::Result<Vec<Entry>> {
-        self.shared.read(low, high, max_bytes)
+        self.shared.read(low, high, max_bytes).inspect_err(|error| {
+            if let Some(error) = error.get_ref().and_then(|it| it.downcast_ref()) {
+                self.room_left.report_read_error(error);
+            }
+        })
     }
 
     fn term(&self, index: u64) -> io::Result<u64> {

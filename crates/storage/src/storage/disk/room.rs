@@ -1,12 +1,14 @@
-//! Whether the log's file system is about to be full. A log that is never cut fills it some day, and at full rate soon: the
-//! operator is told while there is time to do something about it.
+//! What the threads of a log have measured about its disk: the space, the probes and any damage. A log that is never
+//! compacted fills the disk some day, so the operator is warned while there is time to act.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::error::DiskError;
 use super::write_rate::WriteRate;
+use crate::types::disk::{DiskReadings, Probes, Space, SpaceDemand};
 
 /// So long before the end, at the shard's write rate: enough to make room, or to stop one replica and move its
 /// directory.
@@ -16,19 +18,74 @@ pub(super) const SEGMENTS_FEW: u64 = 5;
 
 const UNKNOWN: u64 = u64::MAX;
 
-/// What is left for the log, for who shows it.
+/// The measurements of a log's disk. Any thread may read them.
 pub struct RoomLeft {
+    segment_bytes: u64,
     bytes: AtomicU64,
     log_bytes: AtomicU64,
+    /// What the current segment still takes, and the length of the next one if it is ready.
+    open_bytes: AtomicU64,
+    prepared_bytes: AtomicU64,
     rate: Mutex<WriteRate>,
     is_cut: AtomicBool,
-    is_damaged: AtomicBool,
+    /// See [`SpaceDemand`].
+    reserve_bytes: AtomicU64,
+    is_overdue: AtomicBool,
+    probes: AtomicU64,
+    probe_us: AtomicU64,
+    has_failed_probe: AtomicBool,
+    first_segment: AtomicU32,
+    /// The last segment in which damage was found, or 0.
+    damaged_segment: AtomicU32,
 }
 
 impl RoomLeft {
     pub(super) fn new(segment_bytes: u64) -> Self {
-        let rate = Mutex::new(WriteRate::new(segment_bytes));
-        Self { bytes: AtomicU64::new(UNKNOWN), log_bytes: AtomicU64::new(0), rate, is_cut: AtomicBool::new(false), is_damaged: AtomicBool::new(false) }
+        Self {
+            segment_bytes,
+            bytes: UNKNOWN.into(),
+            log_bytes: 0.into(),
+            open_bytes: 0.into(),
+            prepared_bytes: 0.into(),
+            rate: Mutex::new(WriteRate::new(segment_bytes)),
+            is_cut: false.into(),
+            reserve_bytes: 0.into(),
+            is_overdue: false.into(),
+            probes: 0.into(),
+            probe_us: UNKNOWN.into(),
+            has_failed_probe: false.into(),
+            first_segment: 1.into(),
+            damaged_segment: 0.into(),
+        }
+    }
+
+    /// Everything that the replica judges its disk by. `syncs`: commits wait for the disk.
+    pub fn readings(&self, syncs: bool) -> DiskReadings {
+        let allocated_bytes = self.open_bytes.load(Ordering::Relaxed) + self.prepared_bytes.load(Ordering::Acquire);
+        let (log_bytes, segment_bytes) = (self.log_bytes(), self.segment_bytes);
+        let count = self.probes.load(Ordering::Acquire);
+        let last_us = Some(self.probe_us.load(Ordering::Relaxed)).filter(|&us| syncs && us != UNKNOWN);
+        DiskReadings {
+            space: self.bytes().map(|free_bytes| Space { free_bytes, allocated_bytes, log_bytes, segment_bytes }),
+            probes: Some(Probes { count, last_us }),
+            is_damaged: self.is_damaged(),
+        }
+    }
+
+    /// Takes what the replica needs.
+    pub fn set_demand(&self, demand: SpaceDemand) {
+        self.reserve_bytes.store(demand.reserve_bytes, Ordering::Relaxed);
+        self.is_overdue.store(demand.is_overdue, Ordering::Relaxed);
+    }
+
+    /// Below this much free space, no spare segment is kept. Replicas that share the file system could not use it.
+    pub(super) fn spare_limit(&self) -> u64 {
+        (SEGMENTS_FEW * self.segment_bytes).max(self.reserve_bytes.load(Ordering::Relaxed).saturating_add(2 * self.segment_bytes))
+    }
+
+    /// Below this much, backups give their files up.
+    pub(super) fn lease_limit(&self) -> u64 {
+        if self.is_overdue.load(Ordering::Relaxed) { self.spare_limit() } else { SEGMENTS_FEW * self.segment_bytes }
     }
 
     /// The free space of the file system, at most a few seconds old.
@@ -57,21 +114,43 @@ impl RoomLeft {
         self.is_cut.load(Ordering::Relaxed)
     }
 
-    /// Whether the background verification has found a damaged segment that is still part of the log.
+    /// Whether a damaged segment is still part of the log, or the disk has failed its last probe.
     pub fn is_damaged(&self) -> bool {
-        self.is_damaged.load(Ordering::Relaxed)
+        self.damaged_segment.load(Ordering::Relaxed) >= self.first_segment.load(Ordering::Relaxed)
+            || self.has_failed_probe.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_damaged(&self, is_damaged: bool) {
-        self.is_damaged.store(is_damaged, Ordering::Relaxed);
+    /// Takes the error of any reader of the log. It counts if it shows that a segment of the log is damaged.
+    pub fn report_read_error(&self, error: &DiskError) {
+        let Some(segment) = error.damaged_segment().filter(|&it| it >= self.first_segment.load(Ordering::Relaxed)) else { return };
+        if self.damaged_segment.fetch_max(segment, Ordering::Relaxed) < segment {
+            log::error!("this replica could not start again: {error}");
+        }
+    }
+
+    /// The segments before `first` are no longer part of the log. Call it before they are removed.
+    pub(super) fn set_first_segment(&self, first: u32) {
+        self.first_segment.store(first, Ordering::Relaxed);
+    }
+
+    pub(super) fn record_probe(&self, duration: Duration, has_failed: bool) {
+        self.probe_us.store(duration.as_micros() as u64, Ordering::Relaxed);
+        self.has_failed_probe.store(has_failed, Ordering::Relaxed);
+        self.probes.fetch_add(1, Ordering::Release);
+    }
+
+    /// Call it after the free space reflects that segment.
+    pub(super) fn set_prepared_bytes(&self, bytes: u64) {
+        self.prepared_bytes.store(bytes, Ordering::Release);
     }
 
     pub(super) fn set_free_bytes(&self, bytes: u64) {
         self.bytes.store(bytes, Ordering::Relaxed);
     }
 
-    pub(super) fn set_log_bytes(&self, bytes: u64) {
+    pub(super) fn set_log_bytes(&self, bytes: u64, open_bytes: u64) {
         self.log_bytes.store(bytes, Ordering::Relaxed);
+        self.open_bytes.store(open_bytes, Ordering::Relaxed);
     }
 
     /// See [`WriteRate::record`].
@@ -109,7 +188,7 @@ impl Room {
         let lasts = seconds_left.map_or_else(String::new, |seconds| format!(", enough for {seconds} s at the present rate"));
         let never_cut = if self.is_cut { "" } else { "; the log is not being compacted" };
         Some(format!(
-            "{} MB are left for the log{lasts}{never_cut}. This replica stops when the disk is full; free some space without \
+            "{} MB are left for the log{lasts}{never_cut}. This replica takes no logs once the disk is nearly full; free some space without \
              deleting any file of the log",
             free_bytes / 1_000_000
         ))

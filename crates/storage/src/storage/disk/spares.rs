@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{LogFile, OpenMode};
-use super::room::SEGMENTS_FEW;
+use super::room::RoomLeft;
 use super::segment;
 
 /// Clones share the files.
@@ -21,13 +21,20 @@ use super::segment;
 pub(in crate::storage) struct Spares {
     directory: Directory,
     segment_bytes: u64,
+    room_left: Arc<RoomLeft>,
     /// The numbers that they had as segments. The lock is not held during I/O.
     numbers: Arc<Mutex<Vec<u32>>>,
 }
 
 impl Spares {
     pub fn new(directory: Directory, segment_bytes: u64) -> Self {
-        Self { directory, segment_bytes, numbers: Arc::default() }
+        let room_left = Arc::new(RoomLeft::new(segment_bytes));
+        Self { directory, segment_bytes, room_left, numbers: Arc::default() }
+    }
+
+    /// The measurements of the disk, which tell when spares have to go.
+    pub(super) fn room_left(&self) -> &Arc<RoomLeft> {
+        &self.room_left
     }
 
     /// Finds the spares of an earlier process. One that is not older than the log belongs to a
@@ -57,7 +64,7 @@ impl Spares {
     pub(super) fn retire(&self, number: u32, wanted: usize) -> Result<(), DiskError> {
         let (name, count) = (segment::name(number), self.numbers.lock().len());
         let is_kept = count < wanted
-            && !self.lacks(SEGMENTS_FEW * self.segment_bytes)
+            && !self.lacks(self.room_left.spare_limit())
             && self.open_if_suitable(&name).is_some()
             && self.directory.rename(&name, &segment::spare_name(number)).is_ok();
         if !is_kept {
@@ -99,7 +106,7 @@ impl Spares {
 
     /// Other programs cannot delete spares, so none is kept while space is low. Call it regularly.
     pub(super) fn keep_reserve(&self) {
-        self.free_up(SEGMENTS_FEW * self.segment_bytes);
+        self.free_up(self.room_left.spare_limit());
     }
 
     fn pop(&self) -> Option<u32> {

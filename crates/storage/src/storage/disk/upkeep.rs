@@ -1,5 +1,6 @@
 //! The work on a log for which no commit may wait: removing obsolete segments, writing `SYNCED`,
-//! and verifying full segments (`integrity/`).
+//! and verifying full segments (`integrity/`). Each write of `SYNCED` is also a probe of the disk, so an
+//! idle log repeats the last one.
 //!
 //! It has a thread of its own, because a change of segment needs the one in `prepare.rs`.
 
@@ -15,6 +16,9 @@ use super::integrity::{Mark, MarkFile, Scrubber};
 use super::room::RoomLeft;
 use super::spares::Spares;
 use super::Prepare;
+use crate::types::disk::PROBE_INTERVAL_MS;
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(PROBE_INTERVAL_MS);
 
 enum Task {
     RemoveBefore { first: u32, spares_wanted: usize },
@@ -22,7 +26,10 @@ enum Task {
 }
 
 /// Dropping it waits for the last mark. The next opening removes the segments that are left.
-pub(super) struct Upkeep(Mode);
+pub(super) struct Upkeep {
+    mode: Mode,
+    room_left: Arc<RoomLeft>,
+}
 
 enum Mode {
     Background(Background<Task>),
@@ -30,31 +37,31 @@ enum Mode {
 }
 
 impl Upkeep {
-    pub fn start(
-        directory: &Directory,
-        spares: Spares,
-        room_left: Arc<RoomLeft>,
-        mode: Prepare,
-    ) -> Result<Self, DiskError> {
+    pub fn start(directory: &Directory, spares: Spares, mode: Prepare) -> Result<Self, DiskError> {
+        let room_left = spares.room_left().clone();
         let worker = Worker {
             directory: directory.clone(),
             spares,
-            room_left,
+            room_left: room_left.clone(),
+            last_mark: None,
+            probe_due: Instant::now() + PROBE_INTERVAL,
             obsolete: Obsolete::default(),
             mark_file: MarkFile::default(),
             scrubber: Scrubber::new(Instant::now()),
         };
-        Ok(Self(match mode {
+        let mode = match mode {
             Prepare::OnDemand => Mode::Inline(Box::new(worker)),
             Prepare::InBackground => {
                 let run = move |tasks| worker.run(&tasks);
                 Mode::Background(Background::spawn("mako-raft-clean", directory, run)?)
             }
-        }))
+        };
+        Ok(Self { mode, room_left })
     }
 
     /// Removes the segments before `first`, which begins with a synced log start or checkpoint.
     pub fn remove_before(&mut self, first: u32, spares_wanted: usize) {
+        self.room_left.set_first_segment(first);
         self.submit(Task::RemoveBefore { first, spares_wanted });
     }
 
@@ -64,7 +71,7 @@ impl Upkeep {
     }
 
     fn submit(&mut self, task: Task) {
-        match &mut self.0 {
+        match &mut self.mode {
             Mode::Background(thread) => thread.send(task),
             Mode::Inline(worker) => {
                 worker.handle(task);
@@ -78,6 +85,8 @@ struct Worker {
     directory: Directory,
     spares: Spares,
     room_left: Arc<RoomLeft>,
+    last_mark: Option<Mark>,
+    probe_due: Instant,
     obsolete: Obsolete,
     mark_file: MarkFile,
     scrubber: Scrubber,
@@ -86,6 +95,9 @@ struct Worker {
 impl Worker {
     fn run(mut self, tasks: &Receiver<Task>) {
         loop {
+            if Instant::now() >= self.probe_due {
+                self.probe();
+            }
             // One step in any case, or marks on a slow disk would prevent all removals.
             let has_more = self.obsolete.remove_one(&self.spares);
             match tasks.try_recv() {
@@ -122,16 +134,27 @@ impl Worker {
                 self.scrubber.set_first(first);
             }
             Task::Mark(mark) => {
-                self.mark_file.write(&self.directory, mark);
+                self.last_mark = Some(mark);
+                self.probe();
                 self.scrubber.set_open(mark.synced.segment);
             }
         }
     }
 
+    /// Before the first mark nothing is written, because the log has no record to vouch for.
+    fn probe(&mut self) {
+        let began = Instant::now();
+        let result = self.last_mark.map(|mark| self.mark_file.write(&self.directory, mark));
+        let has_failed = matches!(result, Some(Err(error)) if error.is_failure_of_disk());
+        self.room_left.record_probe(began.elapsed(), has_failed);
+        self.probe_due = Instant::now() + PROBE_INTERVAL;
+    }
+
     /// Verifies a little more of the log if that is due, and returns the time until the next step.
     fn scrub(&mut self) -> Duration {
-        self.scrubber.poll(&self.directory, Instant::now());
-        self.room_left.set_damaged(self.scrubber.has_found_damage());
-        self.scrubber.due().saturating_duration_since(Instant::now())
+        if let Err(error) = self.scrubber.poll(&self.directory, Instant::now()) {
+            self.room_left.report_read_error(&error);
+        }
+        self.scrubber.due().min(self.probe_due).saturating_duration_since(Instant::now())
     }
 }

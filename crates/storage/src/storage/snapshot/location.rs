@@ -11,11 +11,8 @@ use super::durable::DurableFiles;
 use super::part::PartFile;
 use super::temporary::{self, MemoryFile};
 
-/// The least that a temporary snapshot leaves for other users of its file system.
-const TEMPORARY_RESERVE_BYTES: u64 = 64 << 20;
-/// The reserve grows with the snapshot, up to this multiple of its minimum. A large snapshot takes
-/// longer, during which the log grows. A small one must still fit on a disk that needs compaction.
-const RESERVE_GROWTH: u64 = 4;
+/// A temporary snapshot leaves its own size free, but at least this fraction of the usual reserve.
+const SMALL_RESERVE_DIVISOR: u64 = 4;
 
 pub(super) enum Location {
     DataDirectory { files: DurableFiles, spares: Spares, segment_bytes: u64 },
@@ -49,22 +46,26 @@ impl Location {
     /// Fails unless `more` bytes fit, which bring a snapshot to `total` bytes. Spares and backups
     /// give way first.
     pub fn check_space(&self, more: u64, total: u64) -> Result<(), String> {
-        let reserve = |least: u64| total.clamp(least, RESERVE_GROWTH * least);
-        let needed = |least| more.saturating_add(reserve(least));
-        let (path, free, least, setting) = match self {
+        let (path, free, reserve, setting) = match self {
+            // The Raft log stops growing by itself, so it needs only the segments that it makes ahead.
             Self::DataDirectory { files, spares, segment_bytes } => {
-                spares.free_up(more.saturating_add(RESERVE_GROWTH * segment_bytes));
-                let directory = files.directory();
-                let free = directory.free_up(needed(*segment_bytes));
-                (&directory.path, free, *segment_bytes, "raft.data_dir")
+                let (directory, reserve) = (files.directory(), 2 * segment_bytes);
+                let needed = more.saturating_add(reserve);
+                spares.free_up(needed);
+                (&directory.path, directory.free_up(needed), reserve, "raft.data_dir")
             }
             Self::SpillDirectory(path) => {
-                let free = lease::free_up(path, needed(TEMPORARY_RESERVE_BYTES));
-                (path, free, TEMPORARY_RESERVE_BYTES, "raft.spill_dir")
+                let usual = lease::reserve_bytes(path);
+                let reserve = total.clamp(usual / SMALL_RESERVE_DIVISOR, usual);
+                (
+                    path,
+                    lease::free_up(path, more.saturating_add(reserve)),
+                    reserve,
+                    "raft.spill_dir",
+                )
             }
             Self::Memory => return Ok(()),
         };
-        let reserve = reserve(least);
         match free {
             Some(free) if free < more.saturating_add(reserve) => Err(format!(
                 "not enough free space in {}: {free} bytes are free, the snapshot needs {more} \

@@ -1,7 +1,7 @@
 //! The wire format of the handshake. Its layout is the same in all releases.
 //!
-//! Byte 11 has the [`Role`] in two bits and the [`Claims`] in four. The other bits are reserved for
-//! features of a link: all releases send 0 and ignore them.
+//! Byte 11 has the [`Role`] in two bits and the [`Claims`] in five. The last bit is reserved for a
+//! feature of a link: all releases send 0 and ignore it.
 
 use crate::ids::{Level, Levels, ProcessId, RunId};
 use crate::types::checksum::crc32c;
@@ -94,6 +94,8 @@ pub struct Claims {
     pub has_lineage: Option<bool>,
     /// It accepts the published text of the other side.
     pub reads_texts: bool,
+    /// It accepts reports about the other side's disk, and the shortfalls that follow from them.
+    pub reads_disk_reports: bool,
 }
 
 impl Claims {
@@ -101,12 +103,14 @@ impl Claims {
     const KNOWS_LINEAGE: u8 = 8;
     const HAS_LINEAGE: u8 = 16;
     const READS_TEXTS: u8 = 32;
+    const READS_DISK_REPORTS: u8 = 64;
 
     fn bits(self) -> u8 {
         let lineage = |has| Self::KNOWS_LINEAGE | if has { Self::HAS_LINEAGE } else { 0 };
         self.has_lineage.map_or(0, lineage)
             | if self.is_named { Self::NAMED } else { 0 }
             | if self.reads_texts { Self::READS_TEXTS } else { 0 }
+            | if self.reads_disk_reports { Self::READS_DISK_REPORTS } else { 0 }
     }
 
     fn from_bits(bits: u8) -> Self {
@@ -115,6 +119,7 @@ impl Claims {
             is_named: has(Self::NAMED),
             has_lineage: has(Self::KNOWS_LINEAGE).then(|| has(Self::HAS_LINEAGE)),
             reads_texts: has(Self::READS_TEXTS),
+            reads_disk_reports: has(Self::READS_DISK_REPORTS),
         }
     }
 }

@@ -36,7 +36,7 @@ impl Policy {
     pub fn new(config: &TransportConfig) -> Self {
         let TransportConfig { me, run, fingerprint, levels, ref limits, .. } = *config;
         let former = config.former.as_ref().map(|former| former.fingerprint);
-        let claims = Claims { reads_texts: true, ..Claims::default() };
+        let claims = Claims { reads_texts: true, reads_disk_reports: true, ..Claims::default() };
         Self {
             identity: Identity { me, run, fingerprint, former, levels, required: None, claims },
             name: None,

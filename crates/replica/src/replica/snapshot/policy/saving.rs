@@ -73,6 +73,12 @@ impl Policy<'_> {
         if let Some(need) = self.saves_alone(view).then(own_need).flatten() {
             return Some((need.index, SaveAbility::WithPause));
         }
+        // The others have gone on without this replica, so it cannot reach their snapshots.
+        let is_outrun = || self.sources.snapshots().any(|id| id.index > view.applied);
+        if let Some(index) = view.compaction_need.filter(|_| view.is_short_of_space && is_outrun())
+        {
+            return Some((index, SaveAbility::Now));
+        }
         // Until a save has succeeded again, this replica does not count as a source.
         let is_due = self.saver.is_retry_due(view.now)
             && view.leader.is_some()

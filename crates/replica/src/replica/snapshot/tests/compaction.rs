@@ -22,11 +22,14 @@ fn a_snapshot_is_needed_only_if_it_enables_a_restart_or_a_compaction() {
 }
 
 #[test]
-fn the_newest_checkpoint_is_never_the_target() {
-    let compaction = with_checkpoints(&[10, 20, 30]);
+fn the_newest_checkpoint_is_the_target_only_on_a_full_disk() {
+    let mut compaction = with_checkpoints(&[10, 20, 30]);
     assert_eq!(compaction.target(LogIndex(0), |_| true), Some(LogIndex(20)));
     assert_eq!(compaction.target(LogIndex(0), |index| index.0 < 20), Some(LogIndex(10)));
     assert_eq!(compaction.target(LogIndex(20), |_| true), None);
+    compaction.set_uses_newest(true);
+    assert_eq!(compaction.need(Some(LogIndex(25)), LogIndex(20)), Some(LogIndex(30)));
+    assert_eq!(compaction.target(LogIndex(20), |_| true), Some(LogIndex(30)));
 }
 
 #[test]

@@ -94,12 +94,13 @@ pub(in crate::storage::disk) struct MarkFile {
 }
 
 impl MarkFile {
-    pub fn write(&mut self, directory: &Directory, mark: Mark) {
+    pub fn write(&mut self, directory: &Directory, mark: Mark) -> Result<(), DiskError> {
         let result = self.try_write(directory, mark);
         if let (Err(error), false) = (&result, self.has_failed) {
             log::warn!("cannot record how far the log is synced, and will try again: {error}");
         }
         self.has_failed = result.is_err();
+        result
     }
 
     fn try_write(&mut self, directory: &Directory, mark: Mark) -> Result<(), DiskError> {

@@ -20,19 +20,17 @@ pub(in crate::storage::disk) struct Scrubber {
     segments: Range<u32>,
     next: Option<Position>,
     due: Instant,
-    damaged: Option<u32>,
 }
 
 impl Scrubber {
     /// The start of the replica has just read the whole log.
     pub fn new(now: Instant) -> Self {
-        Self { segments: 1..1, next: None, due: now + PASS_INTERVAL, damaged: None }
+        Self { segments: 1..1, next: None, due: now + PASS_INTERVAL }
     }
 
     /// The segments before `first` have been compacted.
     pub fn set_first(&mut self, first: u32) {
         self.segments.start = first;
-        self.damaged.take_if(|number| *number < first);
     }
 
     /// The segments before `open` are full.
@@ -44,39 +42,22 @@ impl Scrubber {
         self.due
     }
 
-    /// A damaged segment is still part of the log.
-    pub fn has_found_damage(&self) -> bool {
-        self.damaged.is_some()
-    }
-
-    /// Takes a step if one is due.
-    pub fn poll(&mut self, directory: &Directory, now: Instant) {
+    /// Takes a step if one is due. After an error, the next step begins with the next segment.
+    pub fn poll(&mut self, directory: &Directory, now: Instant) -> Result<(), DiskError> {
         if now < self.due {
-            return;
+            return Ok(());
         }
         let start_of = |segment| Position { segment, offset: RECORDS_START as u32 };
         let at = self.next.take().unwrap_or_default().max(start_of(self.segments.start));
         if at.segment >= self.segments.end {
             self.due = now + PASS_INTERVAL;
-            return;
+            return Ok(());
         }
-        let following = start_of(at.segment + 1);
-        self.due = now + STEP_INTERVAL;
-        self.next = Some(match verify(directory, at) {
-            Ok(offset) => offset.map_or(following, |offset| Position { offset, ..at }),
-            Err(error) => {
-                self.report(at.segment, error);
-                following
-            }
-        });
-    }
-
-    fn report(&mut self, segment: u32, error: DiskError) {
-        let error = error.into();
-        if !DiskError::is_passing(&error) && self.damaged < Some(segment) {
-            log::error!("this replica could not start again: {error}");
-            self.damaged = Some(segment);
+        (self.due, self.next) = (now + STEP_INTERVAL, Some(start_of(at.segment + 1)));
+        if let Some(offset) = verify(directory, at)? {
+            self.next = Some(Position { offset, ..at });
         }
+        Ok(())
     }
 }
 

@@ -79,14 +79,18 @@ fn a_torn_mark_is_not_damage() {
 
 #[test]
 fn the_scrubber_reports_a_damaged_segment_until_it_is_compacted() {
-    let (files, _log) = log_with(60);
+    let (files, log) = log_with(60);
     let directory = Directory::open(&files, Path::new(DIRECTORY)).unwrap();
     let mut scrubber = Scrubber::new(Instant::now());
     scrubber.set_open(5);
+    let room_left = log.room_left();
     let mut finds_damage = |first| {
         scrubber.set_first(first);
-        (0..10).for_each(|_| scrubber.poll(&directory, scrubber.due()));
-        scrubber.has_found_damage()
+        room_left.set_first_segment(first);
+        for error in (0..10).filter_map(|_| scrubber.poll(&directory, scrubber.due()).err()) {
+            room_left.report_read_error(&error);
+        }
+        room_left.is_damaged()
     };
     assert!(!finds_damage(1));
     files.flip_bit(&path(&segment::name(3)), 8 * 6_000);

@@ -172,8 +172,9 @@ fn a_start_and_the_scrubber_find_damage_in_any_record() {
             let mut scrubber = Scrubber::new(Instant::now());
             scrubber.set_first(first);
             scrubber.set_open(last);
-            (first..last).for_each(|_| scrubber.poll(&directory(&damaged), scrubber.due()));
-            assert_eq!(scrubber.has_found_damage(), number < last);
+            let finds_damage =
+                (first..last).any(|_| scrubber.poll(&directory(&damaged), scrubber.due()).is_err());
+            assert_eq!(finds_damage, number < last);
             offset += header.record_bytes();
         }
     }

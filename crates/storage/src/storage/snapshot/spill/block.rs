@@ -22,8 +22,6 @@ use crate::types::checksum::xxh3;
 const FILES: u64 = 64;
 const FILE_BYTES_MIN: u64 = 1 << 20;
 const FILE_BYTES_MAX: u64 = 1 << 30;
-/// Left for other users of the file system.
-const RESERVE_BYTES: u64 = 256 << 20;
 
 /// Consecutive entries in a file.
 #[derive(Clone)]
@@ -80,9 +78,10 @@ impl BlockFiles {
             last_index = entry.index;
         }
         let length = self.buffer.len();
-        let needed = length as u64 + RESERVE_BYTES;
+        let reserve = lease::reserve_bytes(&self.directory);
+        let needed = length as u64 + reserve;
         if lease::free_up(&self.directory, needed).is_some_and(|free| free < needed) {
-            let (path, reserve) = (self.directory.display(), RESERVE_BYTES >> 20);
+            let (path, reserve) = (self.directory.display(), reserve.div_ceil(1 << 20));
             return Err(format!("not enough free space in {path}: {reserve} MiB must stay free"));
         }
         if self.files.last().is_none_or(|&(_, end)| end >= self.file_bytes) {

@@ -1,0 +1,161 @@
+//! How much the Raft log may still grow.
+//!
+//! Only compaction frees space, and that needs a snapshot. The log therefore stops while the next
+//! snapshot still fits. From the top, the free space is divided like this:
+//!
+//! | part | used by |
+//! |---|---|
+//! | the slack | any log |
+//! | the allowance | the logs that a save waits for: the end of a fragmented log, or of a watermark |
+//! | the size of a snapshot | that snapshot, or a leader that commits its queue before it leaves |
+//! | the base | votes, control entries, the other files, and segments that are made ahead of time |
+
+use std::collections::VecDeque;
+
+use raft::eraftpb::{Entry, EntryType};
+
+use crate::storage::memory::cost;
+use crate::types::disk::Space;
+use crate::types::durable::Write;
+use crate::types::payload;
+
+const BASE_SEGMENTS: u64 = 5;
+const ALLOWANCE_SEGMENTS: u64 = 4;
+/// A database may have grown by this fraction since its last snapshot.
+const GROWTH_DIVISOR: u64 = 8;
+/// Other replicas may be spending the same free space, so each commits only this fraction of it.
+const SHARES: i64 = 4;
+
+/// Why logs are appended, which decides how far into the reserve they may go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    Ordinary,
+    Save,
+    Drain,
+}
+
+/// The space that compaction has to work with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Slack {
+    /// What is left until the writers wait. It is negative if the reserve is in use.
+    pub bytes: i64,
+    pub log_bytes: u64,
+    pub segment_bytes: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct Budget {
+    space: Option<Space>,
+    /// What the next snapshot has yet to write. `None` if the log is never compacted.
+    snapshot_bytes: Option<u64>,
+    is_save_waiting: bool,
+    /// The id and the size of each write with entries that `space` does not reflect yet.
+    unwritten: VecDeque<(u64, u64)>,
+    unwritten_bytes: u64,
+    /// The entries that have arrived in this turn.
+    received_bytes: u64,
+}
+
+/// Such an entry is short, and is stored even on a full disk, so that a leader can be elected.
+pub fn is_control(entry: &Entry) -> bool {
+    entry.get_entry_type() != EntryType::EntryNormal || payload::is_control(&entry.data)
+}
+
+fn signed(bytes: u64) -> i64 {
+    bytes.min(1 << 60) as i64
+}
+
+impl Budget {
+    pub fn set_space(&mut self, space: Option<Space>) {
+        self.space = space;
+    }
+
+    /// `sizes` are those of the stored snapshot and of the draft, if the log is compacted.
+    /// `is_save_waiting`: some replica has been asked to save, and could not begin yet.
+    pub fn set_snapshots(&mut self, sizes: Option<(u64, u64)>, is_save_waiting: bool) {
+        let left = |(stored, draft): (u64, u64)| {
+            stored.saturating_add(stored / GROWTH_DIVISOR).saturating_sub(draft)
+        };
+        (self.snapshot_bytes, self.is_save_waiting) = (sizes.map(left), is_save_waiting);
+    }
+
+    pub fn write_issued(&mut self, write: &Write) {
+        if !write.entries.is_empty() {
+            let bytes = write.entries.iter().map(cost).sum::<usize>() as u64;
+            self.unwritten.push_back((write.id, bytes));
+            self.unwritten_bytes += bytes;
+        }
+    }
+
+    /// The write with this id, and all before it, are on disk.
+    pub fn written(&mut self, id: u64) {
+        while let Some(&(_, bytes)) = self.unwritten.front().filter(|write| write.0 <= id) {
+            self.unwritten_bytes -= bytes;
+            self.unwritten.pop_front();
+        }
+    }
+
+    /// The entries that have arrived are now part of a write, or were duplicates.
+    pub fn end_turn(&mut self) {
+        self.received_bytes = 0;
+    }
+
+    /// The bytes of logs that may be appended now.
+    pub fn writable_bytes(&self, purpose: Purpose) -> u64 {
+        let Some(space) = &self.space else { return u64::MAX };
+        let purpose = match purpose {
+            Purpose::Ordinary if self.is_save_waiting => Purpose::Save,
+            purpose => purpose,
+        };
+        self.writable_above(space, self.reserve_for(space, purpose))
+    }
+
+    /// Removes the entries of an append from the first one that does not fit. Those that the leader
+    /// sent before it knew of the shortage may use half of the allowance.
+    pub fn admit(&mut self, entries: &mut Vec<Entry>) {
+        let Some(space) = &self.space else { return };
+        let [ordinary, save] =
+            [Purpose::Ordinary, Purpose::Save].map(|it| self.reserve_for(space, it));
+        let reserve = if self.is_save_waiting { save } else { save.midpoint(ordinary) };
+        let (writable, mut bytes) = (self.writable_above(space, reserve), 0);
+        let fits = |entry: &&Entry| {
+            let fits = bytes < writable || is_control(entry);
+            bytes += if fits { cost(entry) as u64 } else { 0 };
+            fits
+        };
+        entries.truncate(entries.iter().take_while(fits).count());
+        self.received_bytes += bytes;
+    }
+
+    pub fn slack(&self) -> Option<Slack> {
+        let Space { free_bytes, allocated_bytes, log_bytes, segment_bytes } = self.space?;
+        let bytes = signed(allocated_bytes) + signed(free_bytes) - signed(self.reserve_bytes());
+        Some(Slack { bytes, log_bytes, segment_bytes })
+    }
+
+    /// The writers have to wait until space is freed.
+    pub fn is_short(&self) -> bool {
+        self.slack().is_some_and(|slack| slack.bytes <= 0)
+    }
+
+    /// What ordinary logs leave free.
+    pub fn reserve_bytes(&self) -> u64 {
+        self.space.as_ref().map_or(0, |space| self.reserve_for(space, Purpose::Ordinary))
+    }
+
+    fn reserve_for(&self, space: &Space, purpose: Purpose) -> u64 {
+        let for_compaction = self.snapshot_bytes.map_or(0, |snapshot| match purpose {
+            Purpose::Ordinary => snapshot.saturating_add(ALLOWANCE_SEGMENTS * space.segment_bytes),
+            Purpose::Save => snapshot,
+            Purpose::Drain => 0,
+        });
+        for_compaction.saturating_add(BASE_SEGMENTS * space.segment_bytes)
+    }
+
+    fn writable_above(&self, space: &Space, reserve: u64) -> u64 {
+        let excess = signed(space.free_bytes) - signed(reserve);
+        let bytes = signed(space.allocated_bytes) + excess.min(excess / SHARES)
+            - signed(self.unwritten_bytes + self.received_bytes);
+        bytes.max(0) as u64
+    }
+}

@@ -1,0 +1,211 @@
+//! Disks that are small, full, slow, hung or damaged.
+
+use mako_raft::replica::output::WaitsFor;
+use mako_raft::types::disk::DiskState;
+
+use crate::script::{bank, process, seconds_served, status};
+use crate::sim::checks::recovery::finish;
+use crate::sim::checks::{Checked, Violation};
+use crate::sim::coverage::Count;
+use crate::sim::operator::{self, status as verdict};
+use crate::sim::plan::Feature::{Disks, Snapshots};
+use crate::sim::plan::Plan;
+use crate::sim::trace::Detail;
+use crate::sim::world::{MachineId, World};
+
+const SEGMENT_BYTES: u64 = 16 << 10;
+
+/// The settings would never compact the Raft log.
+fn deployed(mut plan: Plan) -> Result<World, Violation> {
+    plan.limits.log_disk_bytes = 1 << 40;
+    let mut world = World::new(plan, Detail::Nothing);
+    world.machines.iter_mut().for_each(|it| it.storage.disk.segment_bytes = Some(SEGMENT_BYTES));
+    operator::deploy(&mut world)?;
+    world.expect("the status is 0", |it| it.is_serving() && verdict::is_zero(it, 0))?;
+    Ok(world)
+}
+
+fn busy_bank(seed: u64) -> Plan {
+    let mut plan = bank(seed, &[Disks]);
+    (plan.load.gap_us, plan.load.long_permille, plan.load.fragment_bytes) = (20_000, 300, 1_000);
+    plan
+}
+
+fn with_preference(plan: Plan) -> Plan {
+    Plan { preferred: plan.designated, ..plan }
+}
+
+fn limit_space(world: &mut World, machines: &[MachineId], free_segments: Option<u64>) {
+    for &machine in machines {
+        world.machines[machine].limit_space(free_segments);
+    }
+}
+
+fn disk_state(world: &World, machine: MachineId) -> DiskState {
+    status(world, machine).disk.expect("it has a data directory").report.state
+}
+
+#[test]
+fn a_shard_keeps_serving_on_small_disks_without_a_change_of_leader() -> Checked {
+    let ledger = |seed| Plan {
+        features: Plan::fixed(seed, &[Disks, Snapshots]).features,
+        ..busy_bank(seed)
+    };
+    for plan in (0..2).flat_map(|seed| [busy_bank(seed), ledger(seed)]) {
+        let mut world = deployed(plan)?;
+        let term = status(&world, 0).term;
+        limit_space(&mut world, &[0, 1, 2], Some(32));
+        assert_eq!(seconds_served(&mut world, 30)?, 30);
+        assert!(world.machines.iter().all(|it| it.disk().compactions() > 10));
+        assert_eq!(status(&world, 0).term, term);
+    }
+    Ok(())
+}
+
+#[test]
+fn small_disks_do_not_keep_the_log_for_a_follower_that_is_frozen() -> Checked {
+    let mut world = deployed(busy_bank(0))?;
+    limit_space(&mut world, &[0, 1, 2], Some(32));
+    let frozen = process(&world, 2).id;
+    world.freeze(frozen);
+    assert!(seconds_served(&mut world, 30)? >= 28);
+    world.thaw(frozen);
+    world.expect("it has been rebuilt", |it| verdict::is_zero(it, 0))
+}
+
+/// Saves work only after the disks have filled, so no further log helps to compact.
+#[test]
+fn full_disks_are_compacted_without_further_logs() -> Checked {
+    for seed in 0..4 {
+        let mut world = deployed(busy_bank(seed))?;
+        limit_space(&mut world, &[0, 1, 2], Some(32));
+        world.machines[1..].iter_mut().for_each(|it| it.defects.saves_hang = true);
+        world.expect("the writers wait", |it| status(it, 0).waits_for != WaitsFor::Nothing)?;
+        world.run_ms(2_000)?;
+        assert_eq!(seconds_served(&mut world, 2)?, 0, "seed {seed}");
+        world.machines.iter_mut().for_each(|it| it.defects.saves_hang = false);
+        for machine in 1..3 {
+            world.with(machine, |_, _| ());
+        }
+        world.run_ms(3_000)?;
+        assert_eq!(seconds_served(&mut world, 10)?, 10, "seed {seed}");
+    }
+    Ok(())
+}
+
+#[test]
+fn writers_wait_on_full_disks_and_lose_nothing() -> Checked {
+    let mut world = deployed(busy_bank(0))?;
+    let term = status(&world, 0).term;
+    world.machines.iter_mut().for_each(|it| it.defects.saves_fail = true);
+    limit_space(&mut world, &[0, 1, 2], Some(3));
+    world.run_ms(120_000)?;
+    let problem = verdict::problem(&world, 0);
+    assert!(
+        problem.starts_with("Err(Failed") && problem.contains("short of disk space"),
+        "{problem}"
+    );
+    assert_eq!(world.ask(0, |it| it.suspends_submit_timeout()), Some(true));
+    world.machines.iter_mut().for_each(|it| it.defects.saves_fail = false);
+    limit_space(&mut world, &[1, 2], None);
+    world.run_ms(1_000)?;
+    limit_space(&mut world, &[0], None);
+    assert_eq!(seconds_served(&mut world, 10)?, 10);
+    assert_eq!((status(&world, 0).term, world.count(Count::Lost)), (term, 0));
+    finish(&mut world)
+}
+
+#[test]
+fn full_disks_still_elect_and_announce_a_leader() -> Checked {
+    let mut world = deployed(Plan::fixed(0, &[Disks]))?;
+    world.cx.has_load = false;
+    world.run_ms(1_000)?;
+    limit_space(&mut world, &[0, 1, 2], Some(3));
+    world.run_ms(1_000)?;
+    world.kill(0, "crash");
+    world.expect("another host is announced", |it| it.leader(0).is_some_and(|it| it.is_announced()))
+}
+
+#[test]
+fn one_full_disk_does_not_stop_the_majority() -> Checked {
+    for full in [0, 2] {
+        let mut world = deployed(with_preference(Plan::fixed(0, &[Disks])))?;
+        limit_space(&mut world, &[full], Some(3));
+        world.run_ms(7_000)?;
+        assert_eq!(seconds_served(&mut world, 20)?, 20, "p{full}");
+        assert_eq!(disk_state(&world, full), DiskState::ShortOfSpace);
+        assert!(!verdict::is_zero(&world, 0) && !verdict::allows_stop(&world, 1));
+        limit_space(&mut world, &[full], None);
+        finish(&mut world)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_preferred_leader_gives_way_for_as_long_as_its_disk_is_slow() -> Checked {
+    let mut world = deployed(with_preference(bank(0, &[Disks])))?;
+    world.machines[0].defects.disk_delay_us = 200_000;
+    world.run_ms(10_000)?;
+    let (leader, term) = (world.executing(0), status(&world, 0).term);
+    assert!(leader.is_some_and(|it| it != 0) && disk_state(&world, 0) == DiskState::Slow);
+    world.run_ms(90_000)?;
+    assert!(verdict::is_zero(&world, 0), "a slow voter counts");
+    world.machines[0].defects.disk_delay_us = 0;
+    world.run_ms(55_000)?;
+    assert_eq!((status(&world, 0).term, world.count(Count::Lost)), (term, 0));
+    world.expect("leadership returns", |it| it.executing(0) == Some(0))
+}
+
+#[test]
+fn no_leader_moves_if_all_disks_are_slow_or_hang_together() -> Checked {
+    let mut world = deployed(bank(0, &[Disks]))?;
+    let term = status(&world, 0).term;
+    world.machines.iter_mut().for_each(|it| it.defects.disk_delay_us = 100_000);
+    for _ in 0..30 {
+        world.run_ms(1_000)?;
+        assert!((0..3).all(|it| disk_state(&world, it) == DiskState::Healthy));
+    }
+    world.machines.iter_mut().for_each(|it| it.defects.is_disk_hung = true);
+    world.run_ms(20_000)?;
+    assert_eq!((disk_state(&world, 0), status(&world, 0).term), (DiskState::Hung, term));
+    assert!(world.leader(0).is_some_and(|it| it.machine == 0));
+    Ok(())
+}
+
+#[test]
+fn an_idle_voter_with_a_hung_disk_does_not_count() -> Checked {
+    let mut world = deployed(Plan::fixed(0, &[Disks]))?;
+    world.cx.has_load = false;
+    world.run_ms(1_000)?;
+    world.machines[2].defects.is_disk_hung = true;
+    world.run_ms(5_500)?;
+    assert!(verdict::problem(&world, 0).contains("does not finish its writes"));
+    assert!(!verdict::allows_stop(&world, 1) && verdict::allows_stop(&world, 2));
+    for _ in 0..10 {
+        world.ask(1, |it| it.request_drain());
+        world.run_ms(100)?;
+    }
+    assert!(!status(&world, 1).is_drained);
+    Ok(())
+}
+
+#[test]
+fn damage_that_a_read_for_a_follower_meets_is_reported_at_once() -> Checked {
+    let mut plan = Plan::fixed(0, &[Disks]);
+    (plan.limits.log_memory_bytes, plan.load.log_bytes, plan.load.gap_us) =
+        (32 << 10, 1_000, 20_000);
+    let mut world = deployed(plan)?;
+    world.expect("the log has left memory", |it| status(it, 0).first_in_memory.0 > 200)?;
+    world.machines[0].storage.disk.damage();
+    world.run_ms(1_000)?;
+    assert!(verdict::is_zero(&world, 0));
+    world.wipe(2);
+    world.start(2);
+    world.expect("the damage is met", |it| disk_state(it, 0) == DiskState::Damaged)?;
+    world.expect("the follower is rebuilt", |it| process(it, 2).has_seat())?;
+    assert_eq!(status(&world, 0).is_recoverable, Some(false));
+    assert!(
+        verdict::problem(&world, 0).contains("damaged disk") && !verdict::allows_stop(&world, 1)
+    );
+    Ok(())
+}
