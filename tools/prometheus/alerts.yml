@@ -109,12 +109,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within four hours"
+      # A small disk never has a gigabyte left, so its reserve decides. Earlier releases report none.
       - alert: MakoRaftDiskAlmostFull
-        expr: mako_raft_disk_left_seconds < 900 or mako_raft_disk_left_bytes < 1e9
+        expr: >-
+          mako_raft_disk_left_seconds < 900
+          or mako_raft_disk_left_bytes < 1e9
+          unless mako_raft_disk_left_bytes > 1.5 * mako_raft_disk_reserve_bytes
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is almost full; the replica stops when it is"
+          summary: "The disk of {{ $labels.instance }} is almost full; free or add space"
+      - alert: MakoRaftDiskFailing
+        expr: mako_raft_disk_state{state=~"short_of_space|hung|damaged"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is {{ $labels.state }}; run mako-raft status"
+      - alert: MakoRaftDiskSlow
+        expr: mako_raft_disk_state{state="slow"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} syncs much more slowly than another voter's"
   - name: mako-raft-snapshots
     rules:
       - alert: MakoRaftCommitsStalled

@@ -209,6 +209,10 @@ tests:
     input_series:
       - {series: 'mako_raft_disk_left_seconds{instance="a1"}', values: 1000-60x9}
       - {series: 'mako_raft_disk_left_bytes{instance="a2"}', values: 2e9 2e9 5e8x7}
+      - {series: 'mako_raft_disk_left_bytes{instance="small"}', values: 1e8x9}
+      - {series: 'mako_raft_disk_reserve_bytes{instance="small"}', values: 4e7x9}
+      - {series: 'mako_raft_disk_left_bytes{instance="outgrown"}', values: 2e8 2e8 1e8x7}
+      - {series: 'mako_raft_disk_reserve_bytes{instance="outgrown"}', values: 9e7x9}
     alert_rule_test:
       - {eval_time: 1m, alertname: MakoRaftDiskAlmostFull, exp_alerts: []}
       - eval_time: 4m
@@ -216,10 +220,35 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a1}
             exp_annotations:
-              summary: "The disk of a1 is almost full; the replica stops when it is"
+              summary: "The disk of a1 is almost full; free or add space"
           - exp_labels: {severity: critical, instance: a2}
             exp_annotations:
-              summary: "The disk of a2 is almost full; the replica stops when it is"
+              summary: "The disk of a2 is almost full; free or add space"
+          - exp_labels: {severity: critical, instance: outgrown}
+            exp_annotations:
+              summary: "The disk of outgrown is almost full; free or add space"
+
+  - name: a fault of a disk is reported if it lasts
+    interval: 30s
+    input_series:
+      - {series: 'mako_raft_disk_state{instance="a1",state="hung"}', values: 0 1x9}
+      - {series: 'mako_raft_disk_state{instance="a2",state="slow"}', values: 0 1x9}
+      - {series: 'mako_raft_disk_state{instance="a3",state="healthy"}', values: 1 0 1 0 1x6}
+      - {series: 'mako_raft_disk_state{instance="a3",state="short_of_space"}', values: 0 1 0 1 0x6}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MakoRaftDiskFailing, exp_alerts: []}
+      - eval_time: 2m
+        alertname: MakoRaftDiskFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a1, state: hung}
+            exp_annotations:
+              summary: "The disk of a1 is hung; run mako-raft status"
+      - eval_time: 4m
+        alertname: MakoRaftDiskSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a2, state: slow}
+            exp_annotations:
+              summary: "The disk of a2 syncs much more slowly than another voter's"
 
   - name: a difference is reported once for each shard, until no replica knows of it
     interval: 1m
