@@ -149,20 +149,20 @@ impl Group {
                 self.around.start_publishing(&self.replica);
             }
             self.around.publish_state(&self.replica);
-            self.report_space_demand();
+            self.suspend_submit_timeouts();
             self.around.poll_host(&mut self.replica);
             self.replica
                 .sample_callbacks(self.around.partitions.iter().map(|it| (it.id(), it.calling())));
+        }
+        if let Some(disk) = &self.around.disk {
+            disk.writer().room_left().set_demand(self.replica.space_demand());
         }
         for partition in self.around.partitions.iter() {
             partition.intake().notify_watchers();
         }
     }
 
-    fn report_space_demand(&self) {
-        if let Some(disk) = &self.around.disk {
-            disk.writer().room_left().set_demand(self.replica.space_demand());
-        }
+    fn suspend_submit_timeouts(&self) {
         if self.replica.suspends_submit_timeout() {
             for partition in self.around.partitions.iter() {
                 partition.intake().restart_timeouts();

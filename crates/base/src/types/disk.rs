@@ -107,6 +107,8 @@ pub struct SpaceDemand {
     pub reserve_bytes: u64,
     /// They have waited for so long that backups must give way too.
     pub is_overdue: bool,
+    /// The entries that the log has taken and not written yet. No snapshot may use their space.
+    pub unwritten_bytes: u64,
 }
 
 /// The disk of one replica, for the operator.

@@ -67,10 +67,12 @@ pub fn report_damage(world: &mut World, machine: MachineId) -> Struck {
     with_defect(world, machine, (500, 8_000), |it, is_on| it.is_disk_damaged = is_on)
 }
 
-/// Another program fills the disk, or the disk turns out to be small.
+/// Another program fills the disk, or the disk turns out to be small. The replica measures that
+/// before it takes further entries. Otherwise their write might fail, which is another fault.
 pub fn limit_space(world: &mut World, machine: MachineId) -> Struck {
     let free_segments = world.cx.random.scale(3, 32);
     world.machines[machine].limit_space(Some(free_segments));
+    world.ask(machine, |_| ());
     world.until_repaired((500, 20_000), Scope::Inside(machine), move |world| {
         world.machines[machine].limit_space(None);
     });

@@ -12,7 +12,7 @@ use mako_raft::storage::disk::{DiskLog, DiskOptions, Durability, FileSystem as _
 use mako_raft::storage::memory::cost;
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::storage::OlderEntries;
-use mako_raft::types::disk::{DiskReadings, Space};
+use mako_raft::types::disk::{DiskReadings, Space, SpaceDemand};
 use mako_raft::types::lineage::history::HistoryRecord;
 use raft::eraftpb::HardState;
 
@@ -342,6 +342,10 @@ impl Disk {
 
     pub fn capacity_bytes(&self) -> Option<u64> {
         self.capacity_bytes
+    }
+
+    pub fn set_demand(&self, demand: SpaceDemand) {
+        self.log.iter().for_each(|log| log.room_left().set_demand(demand));
     }
 
     /// What the threads of the log would have measured, apart from their probes.

@@ -150,6 +150,7 @@ fn turn(world: &mut World, id: LifeId, request: Option<impl FnOnce(&mut Replica)
         life.threads.measure_disk(storage.disk.readings(), probes, defects, &mut world.cx);
     }
     life.turn(&world.network, request, &mut buffers, &mut world.cx)?;
+    storage.disk.set_demand(life.replica.space_demand());
     act(world, id, &mut buffers[1])?;
     world.outputs = buffers;
     let life = &mut world.lives[id];

@@ -6,7 +6,7 @@
 //! | part | used by |
 //! |---|---|
 //! | the slack | any log |
-//! | the allowance | the logs that a save waits for: the end of a fragmented log, or of a watermark |
+//! | the allowance | what a save waits for: a checkpoint, or the end of a fragmented log or of a watermark |
 //! | the size of a snapshot | that snapshot, or a leader that commits its queue before it leaves |
 //! | the base | votes, control entries, the other files, and segments that are made ahead of time |
 
@@ -93,6 +93,10 @@ impl Budget {
             self.unwritten_bytes -= bytes;
             self.unwritten.pop_front();
         }
+    }
+
+    pub fn unwritten_bytes(&self) -> u64 {
+        self.unwritten_bytes
     }
 
     /// The entries that have arrived are now part of a write, or were duplicates.

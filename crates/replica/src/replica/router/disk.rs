@@ -29,8 +29,11 @@ impl Replica {
 
     /// The free space that the storage should provide.
     pub fn space_demand(&self) -> SpaceDemand {
-        let is_overdue = self.judgement.is_space_overdue();
-        SpaceDemand { reserve_bytes: self.budget.reserve_bytes(), is_overdue }
+        SpaceDemand {
+            reserve_bytes: self.budget.reserve_bytes(),
+            is_overdue: self.judgement.is_space_overdue(),
+            unwritten_bytes: self.budget.unwritten_bytes(),
+        }
     }
 
     /// Whether `raft.submit_wait_ms` stands still. A refusal would make the database of a host that

@@ -6,6 +6,7 @@ use super::Replica;
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot};
 use crate::replica::config::majority_of;
 use crate::replica::control::Control;
+use crate::replica::disk::Purpose;
 use crate::replica::host::Host;
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::held::Marker;
@@ -547,8 +548,10 @@ impl Replica {
         else {
             return;
         };
+        let allowance = (allowance as u64).min(self.budget.writable_bytes(Purpose::Save)) as usize;
         if let (Some(start), Some(node)) = (self.log_start(), self.phase.node_mut()) {
-            self.out.writes.extend(self.compactor.checkpoint(node, start, allowance));
+            let write = self.compactor.checkpoint(node, start, allowance);
+            self.out.writes.extend(write.inspect(|it| self.budget.write_issued(it)));
         }
     }
 

@@ -163,7 +163,7 @@ impl DiskLog {
         let (tail, outlines) = retained.unwrap_or_default();
         index.set_outlines(outlines);
         let shared = Arc::new(Shared::new(directory, index));
-        let (snapshots, state) = SnapshotStore::recover(shared.directory.clone(), spares.clone(), options.segment_bytes, found.is_compacted())?;
+        let (snapshots, state) = SnapshotStore::recover(shared.directory.clone(), spares.clone(), found.is_compacted())?;
         let recovered = recovered(&found, Reader { shared: shared.clone(), room_left: spares.room_left().clone() }, state, tail)?;
         let length = |number| recovery::length(&shared.directory, &[number]);
         let lengths = SegmentLengths::recover(options.segment_bytes, (found.first_segment, found.segment.number), length)?;

@@ -31,6 +31,7 @@ pub struct RoomLeft {
     /// See [`SpaceDemand`].
     reserve_bytes: AtomicU64,
     is_overdue: AtomicBool,
+    unwritten_bytes: AtomicU64,
     probes: AtomicU64,
     probe_us: AtomicU64,
     has_failed_probe: AtomicBool,
@@ -51,6 +52,7 @@ impl RoomLeft {
             is_cut: false.into(),
             reserve_bytes: 0.into(),
             is_overdue: false.into(),
+            unwritten_bytes: 0.into(),
             probes: 0.into(),
             probe_us: UNKNOWN.into(),
             has_failed_probe: false.into(),
@@ -76,6 +78,13 @@ impl RoomLeft {
     pub fn set_demand(&self, demand: SpaceDemand) {
         self.reserve_bytes.store(demand.reserve_bytes, Ordering::Relaxed);
         self.is_overdue.store(demand.is_overdue, Ordering::Relaxed);
+        self.unwritten_bytes.store(demand.unwritten_bytes, Ordering::Relaxed);
+    }
+
+    /// What a snapshot must leave free. The log stops growing by itself, so it needs only the entries that it has taken, and the
+    /// segments that it makes ahead of time.
+    pub(super) fn snapshot_limit(&self) -> u64 {
+        2 * self.segment_bytes + self.unwritten_bytes.load(Ordering::Relaxed)
     }
 
     /// Below this much free space, no spare segment is kept. Replicas that share the file system could not use it.
@@ -251,7 +260,7 @@ mod tests {
         assert_eq!(left.seconds(), None);
         let mut room = Room { is_cut: true, ..Room::default() };
         let said = room.look(4 * SEGMENT_BYTES, SEGMENT_BYTES, None).expect("four segments");
-        assert!(said.starts_with("268 MB are left for the log. This replica stops"), "{said}");
+        assert!(said.starts_with("268 MB are left for the log. This replica takes no logs"), "{said}");
     }
 
     #[test]

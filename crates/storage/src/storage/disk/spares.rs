@@ -37,6 +37,11 @@ impl Spares {
         &self.room_left
     }
 
+    /// The free space that a snapshot must leave for the log.
+    pub fn snapshot_limit(&self) -> u64 {
+        self.room_left.snapshot_limit()
+    }
+
     /// Finds the spares of an earlier process. One that is not older than the log belongs to a
     /// directory that was overwritten with an old copy, so its salt could be used again.
     pub(super) fn recover(&self, first_segment: u32) -> Result<(), DiskError> {

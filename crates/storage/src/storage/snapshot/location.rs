@@ -15,7 +15,7 @@ use super::temporary::{self, MemoryFile};
 const SMALL_RESERVE_DIVISOR: u64 = 4;
 
 pub(super) enum Location {
-    DataDirectory { files: DurableFiles, spares: Spares, segment_bytes: u64 },
+    DataDirectory { files: DurableFiles, spares: Spares },
     SpillDirectory(PathBuf),
     Memory,
 }
@@ -47,9 +47,8 @@ impl Location {
     /// give way first.
     pub fn check_space(&self, more: u64, total: u64) -> Result<(), String> {
         let (path, free, reserve, setting) = match self {
-            // The Raft log stops growing by itself, so it needs only the segments that it makes ahead.
-            Self::DataDirectory { files, spares, segment_bytes } => {
-                let (directory, reserve) = (files.directory(), 2 * segment_bytes);
+            Self::DataDirectory { files, spares } => {
+                let (directory, reserve) = (files.directory(), spares.snapshot_limit());
                 let needed = more.saturating_add(reserve);
                 spares.free_up(needed);
                 (&directory.path, directory.free_up(needed), reserve, "raft.data_dir")

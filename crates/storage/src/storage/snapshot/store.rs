@@ -78,7 +78,6 @@ impl SnapshotStore {
     pub(in crate::storage) fn recover(
         directory: Directory,
         spares: Spares,
-        segment_bytes: u64,
         is_compacted: bool,
     ) -> Result<(Self, Option<KeptState>), DiskError> {
         let files = DurableFiles::new(directory);
@@ -101,7 +100,7 @@ impl SnapshotStore {
             Err(error) => return Err(error),
         };
         let summary = state.as_ref().map(|state| state.summary().clone());
-        Ok((Self::new(Location::DataDirectory { files, spares, segment_bytes }, state), summary))
+        Ok((Self::new(Location::DataDirectory { files, spares }, state), summary))
     }
 
     fn new(location: Location, state: Option<StateFile>) -> Self {

@@ -18,7 +18,7 @@ fn a_crash_leaves_the_old_or_the_new_snapshot_even_if_both_have_the_same_index()
                 let directory = directory(&files);
                 files.stop_at(seed / 2 + 1);
                 let spares = Spares::new(directory.clone(), SEGMENT_BYTES);
-                drop(SnapshotStore::recover(directory, spares, SEGMENT_BYTES, false));
+                drop(SnapshotStore::recover(directory, spares, false));
             }
             files.crash(stop * 100 + seed);
             let case = format!("index {index}, stop {stop}, seed {seed}");

@@ -44,7 +44,7 @@ fn names(files: &SimulatedFiles) -> Vec<String> {
 
 fn open(files: &SimulatedFiles) -> SnapshotStore {
     let spares = Spares::new(directory(files), SEGMENT_BYTES);
-    SnapshotStore::recover(directory(files), spares, SEGMENT_BYTES, false).unwrap().0
+    SnapshotStore::recover(directory(files), spares, false).unwrap().0
 }
 
 fn empty_store() -> (SimulatedFiles, SnapshotStore) {
