@@ -51,11 +51,15 @@ def directory(request):
 
 @pytest.fixture
 def new_shard(directory, program):
-    """By default, the election timeout is so long that a busy machine causes no election."""
+    """By default, the election timeout is so long that a busy machine causes no election.
+
+    A setting that is None keeps the library's default.
+    """
     with ExitStack() as shards:
 
         def create(*options, server="KV_SERVER", password=None, start=True, **settings):
             settings = {"election_ms": 10_000, "busy_poll_us": 0, **settings}
+            settings = {name: value for name, value in settings.items() if value is not None}
             command = [program(server), *options]
             # Mako has a worker for each partition.
             partitions = 2 if command[0].name.startswith("mako_") else 1
