@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use std::thread::JoinHandle;
 
+use super::save_queue::SaveQueue;
 use crate::config::members::{self, other_shards, Address, MemberTable};
 use crate::config::{description, Configuration};
 use crate::ids::ProcessId;
@@ -21,8 +21,7 @@ pub(crate) struct LiveConfiguration {
     current: RwLock<(Arc<Configuration>, Arc<MemberTable>)>,
     /// The table with which this process was started, or from which it has taken its id.
     first: Mutex<Arc<MemberTable>>,
-    /// The thread of the last save, which first waits for the one before it.
-    saver: Mutex<Option<JoinHandle<()>>>,
+    saves: SaveQueue,
     names: Names,
     has_one_group: bool,
 }
@@ -34,7 +33,13 @@ impl LiveConfiguration {
         names.extend(processes.map(|process| (process.id, process.name.clone())));
         let (table, has_one_group) = (topology.member_table(), topology.groups().len() == 1);
         let current = RwLock::new((Arc::new(configuration), table.clone()));
-        Self { current, first: Mutex::new(table), saver: Mutex::default(), names, has_one_group }
+        Self {
+            current,
+            first: Mutex::new(table),
+            saves: SaveQueue::default(),
+            names,
+            has_one_group,
+        }
     }
 
     /// The scope in which messages use the names of this shard's processes.
@@ -80,8 +85,7 @@ impl LiveConfiguration {
 
     /// Returns once the newest table has been stored.
     pub fn wait_until_saved(&self) {
-        let saver = self.saver.lock().unwrap_or_else(PoisonError::into_inner).take();
-        saver.into_iter().for_each(|saver| drop(saver.join()));
+        self.saves.flush();
     }
 
     /// Lets the command find this replica by its data directory. The replica can run without that.
@@ -94,19 +98,6 @@ impl LiveConfiguration {
                 data_dir.display()
             );
         }
-    }
-
-    /// The event loop must not wait for a disk, and changes are too rare for a permanent thread.
-    fn in_background(&self, save: impl Fn() + Clone + Send + 'static) {
-        let mut saver = self.saver.lock().unwrap_or_else(PoisonError::into_inner);
-        let (previous, own_save) = (saver.take(), save.clone());
-        let spawned = std::thread::Builder::new().name("mako-raft-table".into()).spawn(move || {
-            if let Some(previous) = previous {
-                drop(previous.join());
-            }
-            own_save();
-        });
-        *saver = spawned.inspect_err(|_| save()).ok();
     }
 }
 
@@ -148,12 +139,12 @@ impl MemberObserver for LiveConfiguration {
     }
 
     fn store_members(&self) -> Result<Arc<MemberTable>, String> {
-        self.wait_until_saved();
         let (configuration, table) = (self.get(), self.table());
         if let Some(path) = &configuration.members_file {
-            members::save_named(path, &table, configuration.settings.shard_name.as_ref()).map_err(
-                |error| format!("cannot store the member table in {}: {error}", path.display()),
-            )?;
+            let name = configuration.settings.shard_name.as_ref();
+            self.saves.run(|| members::save_named(path, &table, name)).map_err(|error| {
+                format!("cannot store the member table in {}: {error}", path.display())
+            })?;
         }
         Ok(table)
     }
@@ -174,7 +165,7 @@ impl MemberObserver for LiveConfiguration {
             return;
         }
         let (table, is_other_lineage) = (table.clone(), self.first().supersedes(table));
-        self.in_background(move || {
+        self.saves.submit(move || {
             let name = configuration.settings.shard_name.as_ref();
             let cleared =
                 if is_other_lineage { members::remove_others(&path, &table, name) } else { Ok(()) };
@@ -191,7 +182,7 @@ impl MemberObserver for LiveConfiguration {
     fn save_history(&self, record: &HistoryRecord) {
         let Some(beside) = self.get().members_file.clone() else { return };
         let (path, text) = (beside.with_file_name(HistoryRecord::FILE_NAME), record.to_string());
-        self.in_background(move || {
+        self.saves.submit(move || {
             if let Err(error) = members::replace_file(&path, &text) {
                 log::warn!("cannot store the history of terms in {}: {error}", path.display());
             }
@@ -203,7 +194,7 @@ impl MemberObserver for LiveConfiguration {
             return log::warn!("cannot store the members of the other shards: set raft.state_dir");
         };
         let (place, voters) = (place.clone(), voters.to_vec());
-        self.in_background(move || {
+        self.saves.submit(move || {
             if let Err(error) = other_shards::save(&path, &place, &voters) {
                 log::warn!(
                     "cannot store the members of the other shards in {}: {error}; update their \
@@ -217,7 +208,7 @@ impl MemberObserver for LiveConfiguration {
     fn save_lineage(&self, record: LineageRecord) {
         let Some(beside) = self.get().members_file.clone() else { return };
         let path = beside.with_file_name(LineageRecord::FILE_NAME);
-        self.in_background(move || {
+        self.saves.submit(move || {
             if let Err(error) = members::replace_file(&path, &record.to_string()) {
                 log::warn!(
                     "cannot store the age and state of the lineage in {}: {error}",
@@ -225,5 +216,40 @@ impl MemberObserver for LiveConfiguration {
                 );
             }
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::sync::mpsc;
+
+    use super::*;
+    use crate::config::Builder;
+
+    #[test]
+    fn saves_stay_in_order_and_are_awaited_while_another_thread_waits_too() {
+        let configuration = Builder::new("a").member("a", "127.0.0.1:7001").build().unwrap();
+        let (live, place) = (LiveConfiguration::new(configuration), tempfile::tempdir().unwrap());
+        let (is_done, (sender, results)) = (AtomicBool::new(false), mpsc::channel());
+        let saved: Vec<_> = std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    live.wait_until_saved();
+                    std::thread::yield_now();
+                }
+            });
+            for number in 0..200 {
+                let (path, sender) = (place.path().join("file"), sender.clone());
+                live.saves.submit(move || {
+                    let result = members::replace_file(&path, "text");
+                    sender.send(result.map(|()| number).map_err(|error| error.kind())).unwrap();
+                });
+            }
+            live.wait_until_saved();
+            is_done.store(true, Ordering::Relaxed);
+            results.try_iter().collect()
+        });
+        assert_eq!(saved, Vec::from_iter((0..200).map(Ok)));
     }
 }

@@ -10,7 +10,7 @@
 // - `commands/`: the commands of the host and the operator
 // - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
 // - `backup/`, `last_backup.rs`: backups for the command, for the host and for a cluster
-// - `live_configuration.rs`: the configuration as membership changes leave it
+// - `live_configuration.rs`, `save_queue.rs`: the configuration as membership changes leave it
 // - `report/`: the types of the full status
 // - `status/`: the status endpoint and the control socket
 // - `verdict/`: what the reports of all replicas say about the shard
@@ -35,6 +35,7 @@ mod receipts;
 pub mod report;
 mod run_id;
 mod runtime_config;
+mod save_queue;
 mod saver;
 mod search;
 mod state;
