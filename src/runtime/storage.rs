@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::config::{GroupConfig, RuntimeConfig};
 use super::error::StartError;
+use crate::ids::Level;
 use crate::replica::Recovered;
 use crate::storage::disk::{self, DiskLog, DiskOptions, FileSystem, Prepare, RealFiles};
 use crate::storage::snapshot::spill_directory;
@@ -107,6 +108,12 @@ impl Storage {
             ..GroupStorage::default()
         };
         Ok(Self(config.groups.iter().map(group).collect()))
+    }
+
+    /// The highest level that a Raft log on disk has committed.
+    pub(crate) fn level(&self) -> Level {
+        let logs = self.0.iter().filter_map(|group| group.log.as_ref());
+        logs.map(DiskLog::recovered_level).max().unwrap_or_default()
     }
 
     pub(super) fn into_groups(self) -> Vec<GroupStorage> {

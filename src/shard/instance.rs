@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use crate::config::cluster::{voters_of, ClusterFile, ListedShard};
 use crate::config::members::{other_shards, read_history, read_lineage, MemberTable};
 use crate::config::{description, Configuration};
-use crate::ids::GroupId;
+use crate::ids::{GroupId, Level, Levels};
 use crate::runtime::{
     Bound, Cluster, MembersConfig, Runtime, RuntimeConfig, RuntimeHost, StartError, Storage,
     Threads,
@@ -101,13 +101,14 @@ impl Prepared {
             disk::reassign_unused(&log, &live.table(), config.me, config.shard_name.is_some())
                 .map_err(StartError::Disk)?;
         }
-        let storage = Some(Storage::open(&config)?);
+        let storage = Storage::open(&config)?;
         if let Some((directory, _)) = &config.disk {
+            check_level(directory, storage.level(), configuration.settings.level_max)?;
             config.start.record = read_lineage(directory).map_err(Error::Invalid)?;
             config.start.history = read_history(directory);
             live.save_description(directory);
         }
-        Ok(Self { live, config, storage })
+        Ok(Self { live, config, storage: Some(storage) })
     }
 
     /// With `false`, the replica leaves the bootstrap and the first campaign to the others.
@@ -188,6 +189,22 @@ impl Reserved {
         }
         Ok(prepared)
     }
+}
+
+/// A replica that withholds the level of its own shard would be refused by every other member.
+fn check_level(directory: &Path, committed: Level, level_max: Level) -> Result<(), Error> {
+    // The setting is not the cause if only a later release has that level.
+    if committed <= level_max || !Levels::OURS.know(committed) {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "raft.level_max is {}, but the shard in {} has already moved to {committed}, which cannot \
+         be undone; remove that setting (or MAKO_RAFT_LEVEL_MAX), or raise it to {}. The only way \
+         back to an earlier release is a backup; see \"Roll back\" in docs/upgrading.md",
+        level_max.0,
+        directory.display(),
+        committed.0
+    )))
 }
 
 /// Fails unless the directory of a Raft log can be created and locked.

@@ -44,17 +44,24 @@ impl Write {
 
     /// Whether it shows that the shard is at `level` or above, or is moving there.
     pub fn reaches_level(&self, level: Level) -> bool {
-        let is_enough =
-            |body: &[u8]| matches!(Control::decode(body), Ok(Control::Level(it)) if it >= level);
-        let level_entry_bytes = HEADER_BYTES + Control::encode_level(level).len();
-        let raises_level = |entry: &Entry| {
-            entry.data.len() == level_entry_bytes
-                && matches!(Payload::parse(&entry.data), Ok(Payload::Control(body)) if is_enough(&body))
-        };
-        let mut entries = self.entries.iter().filter(|it| it.entry_type == EntryType::EntryNormal);
         self.start.iter().chain(&self.checkpoint).any(|start| start.level >= level)
-            || entries.any(|entry| implied_level(&entry.data) >= level || raises_level(entry))
+            || self.entries.iter().any(|entry| level_after(entry) >= level)
     }
+}
+
+/// The shard is at least at this level once `entry` is committed.
+pub fn level_after(entry: &Entry) -> Level {
+    if entry.entry_type != EntryType::EntryNormal {
+        return Level(0);
+    }
+    if entry.data.len() == HEADER_BYTES + Control::encode_level(Level(0)).len() {
+        if let Ok(Payload::Control(body)) = Payload::parse(&entry.data) {
+            if let Ok(Control::Level(level)) = Control::decode(&body) {
+                return level;
+            }
+        }
+    }
+    implied_level(&entry.data)
 }
 
 /// Reads log entries that are no longer held in memory.

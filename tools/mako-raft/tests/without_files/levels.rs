@@ -1,10 +1,11 @@
-//! A shard restarts at level 0 while one member is down.
+//! Restarts with another `raft.level_max`.
 
 use std::sync::Arc;
 
 use harness::shard::{shut_down, start_shard, wait_for_voters, IgnoresLogs, Layout, NAMES};
 use harness::wait::eventually;
 use harness::SOON;
+use mako_raft::{Error, Shard};
 
 use super::until;
 
@@ -37,4 +38,33 @@ fn the_status_warns_while_a_missing_member_prevents_compaction() {
             .ok_or(report.problems)
     });
     shut_down([&a, &b, &c]);
+}
+
+#[test]
+fn a_level_max_below_the_committed_level_fails_the_start() {
+    let layout = Layout::new();
+    let start = |level_max: u16| {
+        let builder = layout.alone().data_dir(layout.path("a")).set("log_disk_bytes", "1MiB");
+        let builder = builder.set("level_max", &level_max.to_string());
+        Shard::start(builder.build().unwrap(), Arc::new(IgnoresLogs))
+    };
+    // Only an entry records the first level, and the Raft log is compacted at the second.
+    for (level, logs) in [(1, 1), (11, 24)] {
+        let shard = start(11).unwrap();
+        for _ in 0..logs {
+            eventually(|| shard.submit(0, &vec![7; 128 << 10])?.wait_timeout(SOON));
+        }
+        let current = || shard.report().replica.and_then(|replica| replica.level);
+        eventually(|| (current() == Some(level)).then_some(()).ok_or_else(current));
+        shut_down([&shard]);
+        drop(shard);
+
+        let refusal = start(level - 1).map(drop);
+        let Err(Error::Invalid(text)) = refusal else { panic!("level {level}: {refusal:?}") };
+        let setting = format!("raft.level_max is {}", level - 1);
+        for part in [&setting, &format!("moved to level {level}"), "remove that setting"] {
+            assert!(text.contains(part), "{text}");
+        }
+        shut_down([&start(level).unwrap()]);
+    }
 }

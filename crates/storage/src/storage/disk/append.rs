@@ -89,6 +89,7 @@ pub struct DiskLog {
     ordinal: u64,
     /// Of those that `META` counts, this one.
     opening: u32,
+    recovered_level: Level,
     /// Term and vote as last written.
     hard_state: HardState,
     /// The last record is the mark of a log closed in good order.
@@ -157,6 +158,7 @@ impl DiskLog {
             None => first_segment(&workshop, &options, &meta)?,
         };
         let meta_file = open_meta(&directory)?;
+        let recovered_level = found.committed_level();
         let mut index = std::mem::take(&mut found.index);
         let (first_index, last_index) = (index.first_index(), index.last_index());
         let retained = found.retained.take().map(|retained| retained.finish(first_index..=last_index, found.hard_state.commit));
@@ -198,6 +200,7 @@ impl DiskLog {
             forgotten: page_start(found.end),
             ordinal: found.ordinal,
             opening,
+            recovered_level,
             hard_state: found.hard_state,
             closed: found.closed,
             membership: found.membership.map(Arc::new),
@@ -275,6 +278,11 @@ impl DiskLog {
     /// How much is left for it.
     pub fn room_left(&self) -> Arc<RoomLeft> {
         self.preparer.room_left().clone()
+    }
+
+    /// The level that the shard had committed, according to the log as it was opened.
+    pub fn recovered_level(&self) -> Level {
+        self.recovered_level
     }
 
     /// The store for the snapshots in this log's directory.

@@ -31,7 +31,7 @@ use super::record::{Header, Kind, Position, Sections};
 use super::retained::Retained;
 use super::segment::{self, Scanner, Segment, RECORDS_START};
 use super::workshop::SPARE_NAME;
-use crate::ids::MemberId;
+use crate::ids::{Level, MemberId};
 use crate::types::lineage::Lineage;
 use crate::types::log_start::LogStart;
 
@@ -397,6 +397,13 @@ impl Found {
     /// Whether the log begins with a checkpoint because it was compacted.
     pub fn is_compacted(&self) -> bool {
         self.is_compacted
+    }
+
+    /// The level that the log start and the committed entries have given the shard.
+    pub fn committed_level(&self) -> Level {
+        let committed = self.index.first_index()..=self.index.last_index().min(self.hard_state.commit);
+        let raised = self.retained.as_ref().and_then(|retained| retained.level(committed));
+        raised.max(self.log_start.as_ref().map(|start| start.level)).unwrap_or_default()
     }
 
     /// The format that `META` has to name for it.

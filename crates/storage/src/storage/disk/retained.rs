@@ -9,6 +9,8 @@ use raft::eraftpb::Entry;
 use super::outlines::Outlines;
 use super::record::Batch;
 use super::DiskOptions;
+use crate::ids::Level;
+use crate::types::durable::level_after;
 
 pub(super) struct Retained {
     tail: VecDeque<Entry>,
@@ -16,6 +18,8 @@ pub(super) struct Retained {
     tail_bytes_max: u64,
     outlines: Outlines,
     outline_bytes_max: u64,
+    /// The entries that raise the level, by index.
+    levels: Vec<(u64, Level)>,
 }
 
 fn memory_bytes(entry: &Entry) -> u64 {
@@ -30,6 +34,7 @@ impl Retained {
             tail_bytes_max: options.memory_tail_bytes,
             outlines: Outlines::default(),
             outline_bytes_max: options.outline_bytes,
+            levels: Vec::new(),
         }
     }
 
@@ -41,6 +46,10 @@ impl Retained {
         }
         self.truncate(batch.first_index);
         for entry in batch.entries() {
+            let level = level_after(&entry);
+            if level > self.levels.last().map_or(Level(0), |&(_, last)| last) {
+                self.levels.push((entry.index, level));
+            }
             self.tail_bytes += memory_bytes(&entry);
             self.tail.push_back(entry);
         }
@@ -49,6 +58,11 @@ impl Retained {
             self.tail_bytes -= memory_bytes(&oldest);
             self.outlines.push(&oldest, self.outline_bytes_max);
         }
+    }
+
+    /// The highest level to which one of these entries has raised the shard.
+    pub fn level(&self, entries: RangeInclusive<u64>) -> Option<Level> {
+        self.levels.iter().rfind(|(index, _)| entries.contains(index)).map(|&(_, level)| level)
     }
 
     /// The tail and the outlines, once the recovery has found that the log has these entries.
@@ -65,6 +79,7 @@ impl Retained {
 
     /// Drops the entries from `index` on.
     fn truncate(&mut self, index: u64) {
+        self.levels.retain(|&(raised_at, _)| raised_at < index);
         while self.tail.back().is_some_and(|last| last.index >= index) {
             self.tail_bytes -= self.tail.pop_back().as_ref().map_or(0, memory_bytes);
         }

@@ -6,6 +6,7 @@ mod damage;
 mod direct;
 mod failures;
 mod growth;
+mod levels;
 mod light_checkpoints;
 mod log_starts;
 pub(super) mod model;
