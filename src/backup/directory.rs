@@ -9,14 +9,14 @@ use bytes::Bytes;
 use raft::eraftpb::Entry;
 
 use super::format::PIECE_OVERHEAD_BYTES;
-use super::history::{is_compacted_without_snapshot, History};
+use super::history::{is_compacted_without_snapshot, Finding, History};
 use super::{membership, Source};
 use crate::config::members::{shard_name_in, ShardName};
 use crate::ids::{LogIndex, PartitionId};
 use crate::storage::disk::survey::Survey;
-use crate::storage::disk::{self, RealFiles};
+use crate::storage::disk::{self, DiskError, RealFiles};
 use crate::storage::lease::Lease;
-use crate::storage::snapshot::PartReader;
+use crate::storage::snapshot::{OpenSnapshot, PartReader};
 use crate::types::backup::Holdings;
 
 /// A running replica writes its commit index within milliseconds, unless its disk hangs.
@@ -36,7 +36,8 @@ pub struct DirectorySource {
 }
 
 impl DirectorySource {
-    /// `required` is the commit index of the running replica, if that is known.
+    /// `required` is the commit index of the running replica, if that is known. Without it, damage
+    /// that the snapshot covers only causes a warning.
     pub fn open(
         data_dir: &Path,
         required: Option<LogIndex>,
@@ -62,21 +63,21 @@ impl DirectorySource {
             Err(_) => return Err("it has several Raft groups; use mako-raft convert first".into()),
         };
         let directory = disk::group_directory(data_dir, group);
-        let survey = survey(&directory, required, lease)?;
+        let (mut history, snapshot) = contents(&directory, required, warn, lease)?;
+        let survey = history.survey();
         membership::check_directory(data_dir, survey.process, warn)?;
-        let idle_time = idle_time(&directory, &survey);
-        let (lineage, _) = survey.membership.clone().ok_or("its replica never joined a shard")?;
-        let snapshot = survey.open_snapshot().map_err(|error| error.to_string())?;
-        let mut history = History::new(survey)?;
-        let finding = history.examine(snapshot.as_ref().map(|(manifest, _)| manifest))?;
-        // Starting such a replica repairs nothing. The copy refuses it with the right advice.
-        let has_own_files = is_compacted_without_snapshot(&directory, snapshot.is_some());
-        if let Some(problem) = finding.problem.filter(|_| !has_own_files) {
-            return Err(format!("no complete backup is possible: {problem}"));
+        if required.is_none() && survey.torn_records > 0 {
+            warn(&format!(
+                "the Raft log has an incomplete record after entry {}, and the backup ends before \
+                 it. That is normal after a crash, but with raft.durability: os it can be damage \
+                 that hides committed entries",
+                survey.last_index
+            ));
         }
-        let (snapshot, parts) = snapshot.filter(|_| finding.unusable.is_none()).unzip();
+        let idle_time = idle_time(&directory, survey);
+        let (snapshot, parts) = snapshot.unzip();
         let holdings = Holdings {
-            lineage: lineage.id,
+            lineage: survey.lineage_id().ok_or("its replica never joined a shard")?,
             partitions,
             entries_after: history.entries_after(),
             commit: history.commit(),
@@ -144,24 +145,86 @@ fn idle_time(directory: &Path, survey: &Survey) -> Option<Duration> {
     segment.metadata().ok()?.modified().ok()?.elapsed().ok()
 }
 
+/// The committed entries, and the usable snapshot that they continue.
+type Contents = (History, Option<OpenSnapshot>);
+
+fn contents(
+    directory: &Path,
+    required: Option<LogIndex>,
+    warn: fn(&str),
+    lease: &Lease,
+) -> Result<Contents, String> {
+    let salvaged = |finding: &str| -> Result<Contents, String> {
+        let survey = Survey::salvaged(directory, lease).map_err(|error| error.finding())??;
+        let (history, snapshot, finding_of_rest) = examine(survey)?;
+        if let Some(reason) = finding_of_rest.unusable {
+            return Err(format!("the snapshot is unusable: {reason}"));
+        }
+        warn(&format!(
+            "{finding}. The backup needs only the snapshot and the entries after it, so this does \
+             not affect it; check the disk"
+        ));
+        Ok((history, snapshot))
+    };
+    let survey = match survey(directory, required, lease)? {
+        Ok(survey) => survey,
+        Err(error) if !error.is_in_segment() => return Err(error.to_string()),
+        Err(damage) if required.is_some() => {
+            return Err(format!(
+                "{damage}; back up another replica, or rescue this one's data directory with -r"
+            ));
+        }
+        Err(damage) => {
+            let finding = damage.finding();
+            return salvaged(&finding).map_err(|reason| {
+                let reason =
+                    if reason == finding { reason } else { format!("{finding}; {reason}") };
+                format!("no complete backup is possible: {reason}. Back up another replica")
+            });
+        }
+    };
+    let (history, snapshot, finding) = examine(survey)?;
+    // Starting such a replica repairs nothing. The copy refuses it with the right advice.
+    let has_own_files = is_compacted_without_snapshot(directory, snapshot.is_some());
+    let Some(problem) = finding.problem.filter(|_| !has_own_files) else {
+        return Ok((history, snapshot.filter(|_| finding.unusable.is_none())));
+    };
+    // The loss of an old segment can look like a compaction at a checkpoint after the snapshot.
+    let is_gap = required.is_none() && snapshot.is_some() && finding.unusable.is_none();
+    let rescued = is_gap.then(|| salvaged("an old segment of the Raft log is missing").ok());
+    rescued.flatten().ok_or_else(|| format!("no complete backup is possible: {problem}"))
+}
+
+fn examine(survey: Survey) -> Result<(History, Option<OpenSnapshot>, Finding), String> {
+    let snapshot = survey.open_snapshot().map_err(|error| error.to_string())?;
+    let history = History::new(survey)?;
+    let finding = history.examine(snapshot.as_ref().map(|(manifest, _)| manifest))?;
+    Ok((history, snapshot, finding))
+}
+
+/// The inner error is a fault of the log, and the outer one a disk that lags.
+///
 /// A record that is being written looks like damage at the end of the log. That is harmless if the
 /// log before it has what is required, or if a later look finds the log intact beyond that place.
 fn survey(
     directory: &Path,
     mut required: Option<LogIndex>,
     lease: &Lease,
-) -> Result<Survey, String> {
+) -> Result<Result<Survey, DiskError>, String> {
     let mut previous_damage = None;
     for _ in 0..ATTEMPTS_MAX {
-        let survey = Survey::leased(directory, lease).map_err(|error| error.to_string())?;
+        let survey = match Survey::leased(directory, lease) {
+            Ok(survey) => survey,
+            Err(error) => return Ok(Err(error)),
+        };
         let (damage, commit) =
             (survey.damage.as_ref(), survey.commit_index().min(survey.last_index));
         if required.map_or(damage.is_none(), |required| commit >= required.0) {
-            return Ok(survey);
+            return Ok(Ok(survey));
         }
         let damage = damage.map(ToString::to_string);
-        if let Some(damage) = damage.as_ref().filter(|_| damage == previous_damage) {
-            return Err(format!("{damage}; back up another replica"));
+        if let (Some(error), true) = (survey.damage, damage == previous_damage) {
+            return Ok(Err(error));
         }
         previous_damage = damage;
         required.get_or_insert(LogIndex(commit + 1));

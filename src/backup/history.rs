@@ -38,7 +38,8 @@ impl History {
     pub fn new(survey: Survey) -> Result<Self, String> {
         let gap_file = survey.open_gap_file().map_err(|error| error.to_string())?;
         let mut history = Self { survey, gap_file };
-        if !history.gap_span().is_some_and(|span| history.includes(span.lineage, span.through)) {
+        let belongs = |span: GapSpan| history.survey.includes(span.lineage, span.through);
+        if !history.gap_span().is_some_and(belongs) {
             history.gap_file = None;
         }
         Ok(history)
@@ -162,7 +163,7 @@ impl History {
     }
 
     fn objection(&self, snapshot: &Manifest) -> Result<Option<String>, String> {
-        if !self.includes(snapshot.lineage, snapshot.start.last_needed()) {
+        if !self.survey.includes(snapshot.lineage, snapshot.start.last_needed()) {
             return Ok(Some("it belongs to another lineage".to_owned()));
         }
         let (complete_at, commit) = (snapshot.start.complete_at, self.commit());
@@ -200,10 +201,6 @@ impl History {
 
     fn log_start(&self) -> LogIndex {
         LogIndex(self.survey.first_index - 1)
-    }
-
-    fn includes(&self, lineage: u64, index: LogIndex) -> bool {
-        self.survey.membership.as_ref().is_some_and(|(own, _)| own.includes(lineage, index))
     }
 }
 

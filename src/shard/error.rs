@@ -85,6 +85,10 @@ impl From<StartError> for Error {
     fn from(error: StartError) -> Self {
         match error {
             StartError::Replica(_) => Self::Invalid(error.to_string()),
+            StartError::Disk(damage) if damage.is_in_segment() => Self::Io(format!(
+                "{damage}. If no other replica has the data, run `mako-raft backup -r` on the data \
+                 directory and restore that backup, which works if the snapshot covers the damage"
+            )),
             _ => Self::Io(error.to_string()),
         }
     }

@@ -3,7 +3,9 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use mako_raft::backup::{is_compacted_without_snapshot, Finding, History};
+use mako_raft::backup::{
+    copy, is_compacted_without_snapshot, DirectorySource, Finding, History, Source as _,
+};
 use mako_raft::config::members::verify_directory;
 use mako_raft::helper::status::human_size;
 use mako_raft::replica::control::Control;
@@ -52,25 +54,57 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
             directory.display()
         )
         .into()),
-        Log::Verify { directory } => each_log(directory, Survey::of, &|log, survey, text| {
-            *text += &described(&survey);
-            *text += &snapshot_line(survey.snapshot.as_ref());
-            if !damage(&survey).is_empty() {
-                return Ok(None);
-            }
-            if let Err(problem) = verify_directory(&log.join("..")) {
-                return Ok(Some(format!("Damaged: {problem}.")));
-            }
-            // A running replica may have changed its files meanwhile. A real problem is found twice.
-            let again = || examine(log, Survey::pinned(log).map_err(|error| error.to_string())?);
-            let (notes, problem) = match examine(log, survey) {
-                Ok((notes, None)) => (notes, None),
-                _ => again()?,
-            };
-            *text += &notes;
-            Ok(problem)
-        }),
+        Log::Verify { directory } => {
+            each_log(directory, Survey::of, &verify).map_err(|error| match rescue(directory) {
+                Some(advice) => Unfinished::Failed(format!("{}\n{advice}", error.text())),
+                None => error,
+            })
+        }
     }
+}
+
+fn verify(log: &Path, survey: Survey, text: &mut String) -> Result<Option<String>, Unfinished> {
+    *text += &described(&survey);
+    *text += &snapshot_line(survey.snapshot.as_ref());
+    if !damage(&survey).is_empty() {
+        return Ok(None);
+    }
+    if let Err(problem) = verify_directory(&log.join("..")) {
+        return Ok(Some(format!("Damaged: {problem}.")));
+    }
+    // A running replica may have changed its files meanwhile. A real problem is found twice.
+    let again = || examine(log, Survey::pinned(log).map_err(|error| error.to_string())?);
+    let (notes, problem) = match examine(log, survey) {
+        Ok((notes, None)) => (notes, None),
+        _ => again()?,
+    };
+    *text += &notes;
+    Ok(problem)
+}
+
+/// Whether a directory that has failed its verification still yields a backup. This tries one.
+fn rescue(directory: &Path) -> Option<String> {
+    let directory = directory.canonicalize().ok()?;
+    let data_dir = if directory.ends_with("group-0") { directory.parent()? } else { &directory };
+    if !logged_groups(&RealFiles, data_dir).is_ok_and(|groups| groups.len() == 1) {
+        return None;
+    }
+    crate::backup::raise_file_limit();
+    let trial = DirectorySource::open(data_dir, None, |_| ()).and_then(|mut source| {
+        let commit = source.holdings().commit;
+        Ok(copy(&mut source, commit, std::io::sink())?)
+    });
+    Some(match trial {
+        Ok(summary) => format!(
+            "The data through entry {} can be rescued. If no other replica has it, run `mako-raft \
+             backup -r {} -o FILE`, and restore that backup.",
+            summary.last,
+            data_dir.display()
+        ),
+        Err(_) => {
+            "`mako-raft backup -r` cannot rescue this directory, and gives the reason.".into()
+        }
+    })
 }
 
 /// A backup inside a data directory must not be verified in its place.

@@ -1,5 +1,7 @@
 //! Damages each file of a stopped replica in turn, while only one other replica has the newest logs.
 
+mod rescue;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Read, Write};

@@ -76,10 +76,14 @@ fn commit(output: &mut Output) -> Result<(), Unfinished> {
     Ok(output.commit().map_err(|error| format!("cannot write the backup: {error}"))?)
 }
 
-fn open_directory(path: &Path, required: Option<LogIndex>) -> Result<DirectorySource, String> {
-    // Every segment stays open. If this fails, the error names the file that was one too many.
+/// A backup keeps every segment open. If this fails, its error names the file that was one too many.
+pub fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+}
+
+fn open_directory(path: &Path, required: Option<LogIndex>) -> Result<DirectorySource, String> {
+    raise_file_limit();
     // A running replica cannot close this process's files when it needs their space.
     let directory = path.to_owned();
     std::thread::spawn(move || loop {

@@ -24,7 +24,7 @@ use mako_raft::helper::status::{human_age, human_size};
 use mako_raft::types::cluster::{Opening, Place};
 use mako_raft::types::snapshot::Provenance;
 
-pub use create::run as create;
+pub use create::{raise_file_limit, run as create};
 pub use restore::run as restore;
 pub use retained::Retained;
 pub use set::{verify_all as verify_sets, BackupSet, Part};

@@ -83,7 +83,7 @@ fn is_compaction_gap(
 }
 
 /// All that are there, ascending.
-fn all_numbers(directory: &Directory) -> Result<Vec<u32>, DiskError> {
+pub(super) fn all_numbers(directory: &Directory) -> Result<Vec<u32>, DiskError> {
     let names = directory.names()?;
     let mut numbers: Vec<u32> = names.iter().filter_map(|name| segment::parse_name(name)).collect();
     numbers.sort_unstable();

@@ -194,6 +194,20 @@ impl DiskError {
         [Errno::MFILE, Errno::NFILE].map(|errno| Some(errno.raw_os_error())).contains(&source.raw_os_error())
     }
 
+    /// Whether a segment is damaged, unreadable or missing. A backup may still be possible then.
+    pub fn is_in_segment(&self) -> bool {
+        let (Self::Corrupt { path, .. } | Self::Io { operation: "read", path, .. }) = self else { return false };
+        path.file_name().and_then(|name| super::segment::parse_name(name.to_str()?)).is_some()
+    }
+
+    /// Its text, but for damage without the advice to rebuild the replica.
+    pub fn finding(&self) -> String {
+        match self {
+            Self::Corrupt { path, offset, what } => format!("durable log: {} is damaged at byte {offset}: {what}", path.display()),
+            _ => self.to_string(),
+        }
+    }
+
     pub(in crate::storage) fn corrupt(path: &Path, offset: u64, what: impl Into<String>) -> Self {
         Self::Corrupt { path: path.to_path_buf(), offset, what: what.into() }
     }
@@ -304,11 +318,11 @@ impl fmt::Display for DiskError {
                  version that wrote it, or move the directory away to rebuild this replica from the others",
                 path.display()
             ),
-            Self::Corrupt { path, offset, what } => write!(
+            Self::Corrupt { .. } => write!(
                 f,
-                "durable log: {} is damaged at byte {offset}: {what}; check the disk, and move the directory away to rebuild \
-                 this replica from the others. Do not use an older copy, which lacks acknowledged entries",
-                path.display()
+                "{}; check the disk, and move the directory away to rebuild this replica from the others. Do not use an older \
+                 copy, which lacks acknowledged entries",
+                self.finding()
             ),
             Self::Gone { directory, path, found } => write!(
                 f,

@@ -19,7 +19,7 @@
 //! ```
 //!
 //! Open `append.rs` first for the way in, `recovery.rs` for the way back, `record.rs` for the bytes. `survey.rs` looks at a log
-//! and changes nothing.
+//! and changes nothing, and `salvage.rs` reads what follows damage.
 //!
 //! The log is kept from its beginning, which is entry 1 or the last log start that was written. A log start
 //! ([`LogStart`](crate::types::log_start::LogStart)) is the first record of a segment of its own; the segments before it are
@@ -49,6 +49,7 @@ mod record;
 mod recovery;
 mod retained;
 mod room;
+mod salvage;
 mod segment;
 pub mod simulated;
 mod spares;

@@ -49,6 +49,8 @@ pub(super) struct Found {
     /// The checkpoint of the last compaction that the log records.
     compacted_to: Option<u64>,
     is_compacted: bool,
+    /// Records before the first one that was read are lost (`salvage.rs`).
+    follows_damage: bool,
     pub hard_state: HardState,
     pub first_segment: u32,
     /// The last segment, and where the next record goes in it.
@@ -59,7 +61,7 @@ pub(super) struct Found {
     /// The last one that any record was written in; 0 where an earlier version wrote all.
     pub opening: u32,
     /// Synced before the last record was written.
-    synced: Position,
+    pub synced: Position,
     /// The last record says that the log was closed in good order.
     pub closed: bool,
     /// `None` if the caller only inspects the log.
@@ -136,7 +138,7 @@ impl Found {
 
     /// False while the records that were read begin in the middle of the log.
     pub fn has_beginning(&self) -> bool {
-        self.first_segment == 1 || self.log_start.is_some()
+        self.first_segment == 1 && !self.follows_damage || self.log_start.is_some()
     }
 
     /// Nor has a checkpoint been read at which the log could begin.
@@ -166,7 +168,8 @@ impl Found {
         Ok(())
     }
 
-    fn replay_segments<'n>(
+    /// Like [`Self::replay`], but the records need not include a beginning.
+    pub(super) fn replay_segments<'n>(
         &mut self,
         directory: &Directory,
         numbers: &'n [u32],
@@ -187,18 +190,18 @@ impl Found {
                         let path = segment::path(&directory.path, next);
                         return Err(DiskError::corrupt(&path, 0, "the log continues in this segment, but it is missing"));
                     };
-                    self.segment = Segment::open(directory, number)?;
+                    (self.segment, self.end) = (Segment::open(directory, number)?, RECORDS_START);
                 }
             }
         }
         unreachable!("the last segment can't have rolled into one that exists")
     }
 
-    /// Reads the records of the current segment.
+    /// Reads the records of the current segment, from `self.end` on.
     fn replay_segment(&mut self, progress: &mut Progress<'_>) -> Result<End, DiskError> {
         let segment = self.segment.clone();
         let mut scanner = Scanner::new(&segment);
-        let mut offset = RECORDS_START;
+        let mut offset = self.end;
         loop {
             let Some((header, body)) = scanner.record(offset)? else { return Ok(End::Here(offset)) };
             // It lay behind the end when the record before it was written.
@@ -246,7 +249,9 @@ impl Found {
             }
             let (index, term) = (start.index.0, start.term.0);
             // What stands before a checkpoint counts, where it is there, and begins no later.
-            let begins_here = self.awaits_checkpoint() || at == Position { segment: self.first_segment, offset: RECORDS_START as u32 };
+            // After damage, the snapshot may be older than the first checkpoint, and need the entries before it.
+            let keeps_entries = self.follows_damage && self.index.last_index() > 0;
+            let begins_here = self.awaits_checkpoint() && !keeps_entries || at == Position { segment: self.first_segment, offset: RECORDS_START as u32 };
             if let Some(last_index) = sections.index {
                 self.check_tail(index, last_index)?;
             } else if begins_here || !header.is_checkpoint() || index + 1 < self.index.first_index() {
@@ -415,6 +420,11 @@ impl Found {
         }
     }
 
+    /// Nothing has been read yet, and the first record will be the one at `offset`, which follows lost ones.
+    pub fn after_damage(segment: Segment, offset: u64) -> Found {
+        Found { end: offset, follows_damage: true, ..Found::nothing(segment) }
+    }
+
     /// The log of a new directory, in its first segment.
     pub fn nothing(segment: Segment) -> Found {
         Found {
@@ -424,6 +434,7 @@ impl Found {
             checkpoints: Vec::new(),
             compacted_to: None,
             is_compacted: false,
+            follows_damage: false,
             first_segment: segment.number,
             hard_state: HardState::default(),
             end: RECORDS_START,

@@ -22,8 +22,9 @@ use super::integrity::Mark;
 use super::progress::{Progress, Teller};
 use super::reader::Shared;
 use super::recovery::{self, Found};
+use super::salvage;
 use super::segment::{self, Segment};
-use crate::ids::{GroupId, MemberId, ProcessId};
+use crate::ids::{GroupId, LogIndex, MemberId, ProcessId};
 use crate::storage::lease::Lease;
 use crate::storage::snapshot::{self, GapFile, OpenSnapshot, ReadError, SnapshotSurvey};
 use crate::sys::descriptors;
@@ -36,7 +37,7 @@ pub struct Survey {
     pub process: ProcessId,
     /// Of which group.
     pub group: GroupId,
-    /// In ascending order.
+    /// In ascending order. A salvaged log lists only the last.
     pub segments: Vec<SegmentSummary>,
     /// What the log begins with, unless that is entry 1.
     pub start: Option<LogStart>,
@@ -50,6 +51,8 @@ pub struct Survey {
     pub last_index: u64,
     /// Its replica closed it in good order.
     pub is_closed: bool,
+    /// The records from an incomplete one on, which count as the torn end of a crash.
+    pub torn_records: u64,
     /// What is wrong with it, and where. All before that is whole.
     pub damage: Option<DiskError>,
     /// The stored snapshot, if there is one and it was read.
@@ -57,6 +60,8 @@ pub struct Survey {
     /// Its format allows entries of level 7.
     pub is_at_watermark_level: bool,
     is_compacted: bool,
+    /// The lineage of the snapshot, if damage has taken the record of the membership.
+    salvaged_lineage: Option<u64>,
     entries: Shared,
     pinned: Option<Arc<PinnedDirectory>>,
 }
@@ -127,6 +132,56 @@ impl Survey {
         Self::once(mark, view, Some(files))
     }
 
+    /// Like [`Self::leased`], but only for the part of the log after its last damage. The inner
+    /// error says why that part does not continue the snapshot.
+    ///
+    /// # Errors
+    /// There is no log, or it cannot be read, or it has lost its end.
+    pub fn salvaged(
+        group_directory: &Path,
+        lease: &Lease,
+    ) -> Result<Result<Survey, String>, DiskError> {
+        let directory = Directory::open(&ReadOnly, group_directory)?;
+        let mark = Mark::read(&directory)?;
+        let (directory, files) = directory.pinned(Some(lease))?;
+        let meta = read_meta(&directory)?;
+        let snapshot = match snapshot::open_stored(&directory) {
+            Ok(Some((manifest, _))) => manifest,
+            Ok(None) => return Ok(Err("there is no snapshot".to_owned())),
+            Err(error) => return Ok(Err(error.to_string())),
+        };
+        let numbers = salvage::last_segments(&directory)?;
+        let run = salvage::last_run(&directory, &numbers, &mut progress(&directory, &numbers)?)?;
+        let Some((run, torn_records)) = run else {
+            return Ok(Err("the damage reaches the end of the Raft log".to_owned()));
+        };
+        run.check_mark(&directory, mark)?;
+        if let Err(reason) = salvage::check_continues(&run, &snapshot) {
+            return Ok(Err(reason));
+        }
+        let segments = vec![summarize(&run)?];
+        let survey = Self::new(&meta, directory, run, Some(files));
+        Ok(Ok(Survey {
+            segments,
+            torn_records,
+            salvaged_lineage: Some(snapshot.lineage),
+            ..survey
+        }))
+    }
+
+    /// The id of the log's lineage, unless its replica never joined a shard.
+    pub fn lineage_id(&self) -> Option<u64> {
+        self.membership.as_ref().map(|(lineage, _)| lineage.id).or(self.salvaged_lineage)
+    }
+
+    /// See [`Lineage::includes`].
+    pub fn includes(&self, lineage: u64, index: LogIndex) -> bool {
+        match &self.membership {
+            Some((own, _)) => own.includes(lineage, index),
+            None => self.salvaged_lineage == Some(lineage),
+        }
+    }
+
     /// Closes every pinned file but the segments with the entries after `index`. A snapshot or a gap
     /// file that has been opened stays readable.
     pub fn release_through(&mut self, index: u64) {
@@ -160,18 +215,14 @@ impl Survey {
         directory: Directory,
         pinned: Option<Arc<PinnedDirectory>>,
     ) -> Result<Survey, DiskError> {
-        let missing = || io::Error::new(io::ErrorKind::NotFound, "no mako-raft log was found");
-        let meta = Meta::read(&directory)?;
-        let meta =
-            meta.ok_or_else(|| DiskError::io("read", &directory.path_of("META"), missing()))?;
+        let meta = read_meta(&directory)?;
         let numbers = beginning::segment_numbers(&directory)?;
-        let first =
-            *numbers.first().ok_or_else(|| DiskError::io("read", &directory.path, missing()))?;
+        let first = *numbers.first().ok_or_else(|| no_log(&directory.path))?;
         let mut found = Found::nothing(Segment::open(&directory, first)?);
         let mut segments = Vec::with_capacity(numbers.len());
-        let mut damage = read_log(&directory, &numbers, &mut found, &mut segments)
-            .and_then(|()| found.check_mark(&directory, mark))
-            .err();
+        let read = read_log(&directory, &numbers, &mut found, &mut segments);
+        let torn_records = *read.as_ref().unwrap_or(&0);
+        let mut damage = read.and_then(|_| found.check_mark(&directory, mark)).err();
         if let Some(error) = damage.take_if(|_| !found.has_beginning()) {
             return Err(error);
         }
@@ -181,23 +232,35 @@ impl Survey {
         if pinned.is_none() && damage.is_none() {
             damage = found.apply_compaction().err();
         }
-        Ok(Survey {
+        let survey = Self::new(&meta, directory, found, pinned);
+        Ok(Survey { segments, torn_records, is_compacted, damage, ..survey })
+    }
+
+    fn new(
+        meta: &Meta,
+        directory: Directory,
+        found: Found,
+        pinned: Option<Arc<PinnedDirectory>>,
+    ) -> Survey {
+        Survey {
             process: ProcessId(meta.process as u16),
             group: GroupId(meta.group as u16),
-            segments,
+            segments: Vec::new(),
             snapshot: None,
             is_at_watermark_level: meta.format >= FORMAT_WITH_WATERMARK,
-            is_compacted,
+            is_compacted: found.is_compacted(),
+            salvaged_lineage: None,
             start: found.log_start,
             membership: found.membership,
             hard_state: found.hard_state,
             first_index: found.index.first_index(),
             last_index: found.index.last_index(),
             is_closed: found.closed,
-            damage,
+            torn_records: 0,
+            damage: None,
             entries: Shared::new(directory, found.index),
             pinned,
-        })
+        }
     }
 
     /// Entries through here are committed, as far as the log says.
@@ -214,22 +277,38 @@ impl Survey {
     }
 }
 
-/// As a start does (`recovery.rs`), but for what it writes.
+/// As a start does (`recovery.rs`), but for what it writes. Returns the number of torn records.
 fn read_log(
     directory: &Directory,
     numbers: &[u32],
     found: &mut Found,
     segments: &mut Vec<SegmentSummary>,
-) -> Result<(), DiskError> {
-    let teller = Teller { now: &Instant::now, say: &|line| log::info!("{line}") };
-    let length = recovery::length(directory, numbers)?;
-    let mut progress = Progress::new(teller, &directory.path, length);
-    let later = found.replay(directory, numbers, &mut progress, |found| {
-        let (number, last_index) = (found.segment.number, found.index.last_index());
-        segments.push(SegmentSummary { number, bytes: found.segment.length()?, last_index });
+) -> Result<u64, DiskError> {
+    let later = found.replay(directory, numbers, &mut progress(directory, numbers)?, |found| {
+        segments.push(summarize(found)?);
         Ok(())
     })?;
-    found.check_end(directory, later).map(drop)
+    found.check_end(directory, later).map(|(here, elsewhere)| here + elsewhere)
+}
+
+fn progress<'a>(directory: &'a Directory, numbers: &[u32]) -> Result<Progress<'a>, DiskError> {
+    let teller = Teller { now: &Instant::now, say: &|line| log::info!("{line}") };
+    Ok(Progress::new(teller, &directory.path, recovery::length(directory, numbers)?))
+}
+
+/// The segment that was read last.
+fn summarize(found: &Found) -> Result<SegmentSummary, DiskError> {
+    let (number, last_index) = (found.segment.number, found.index.last_index());
+    Ok(SegmentSummary { number, bytes: found.segment.length()?, last_index })
+}
+
+fn read_meta(directory: &Directory) -> Result<Meta, DiskError> {
+    Meta::read(directory)?.ok_or_else(|| no_log(&directory.path_of("META")))
+}
+
+fn no_log(path: &Path) -> DiskError {
+    let source = io::Error::new(io::ErrorKind::NotFound, "no mako-raft log was found");
+    DiskError::io("read", path, source)
 }
 
 /// Files that can be read and nothing else.

@@ -18,7 +18,7 @@ use crate::types::durable::Write;
 use crate::types::log_start::LogStart;
 use crate::types::samples::sample;
 
-fn light(index: u64) -> Write {
+pub(super) fn light(index: u64) -> Write {
     let start = LogStart { level: Level::LIGHT_CHECKPOINTS, ..sample(index, 1) };
     Write { checkpoint: Some(Box::new(start)), must_sync: false, ..checkpoint(index, index) }
 }

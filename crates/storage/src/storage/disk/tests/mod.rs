@@ -15,4 +15,5 @@ mod real_crashes;
 mod real_files;
 mod rolls;
 mod round_trips;
+mod salvage;
 mod spares;
