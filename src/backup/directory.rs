@@ -43,14 +43,26 @@ impl DirectorySource {
         required: Option<LogIndex>,
         warn: fn(&str),
     ) -> Result<Self, String> {
+        Self::open_reporting(data_dir, required, warn, &|_| ())
+    }
+
+    /// The same for the replica's own process, which learns of damage in its Raft log through `report`.
+    pub fn open_reporting(
+        data_dir: &Path,
+        required: Option<LogIndex>,
+        warn: fn(&str),
+        report: &dyn Fn(&DiskError),
+    ) -> Result<Self, String> {
         let lease = Lease::default();
-        Self::open_with(data_dir, required, warn, &lease).map_err(|error| cause(&lease, error))
+        Self::open_with(data_dir, required, warn, report, &lease)
+            .map_err(|error| cause(&lease, error))
     }
 
     fn open_with(
         data_dir: &Path,
         required: Option<LogIndex>,
         warn: fn(&str),
+        report: &dyn Fn(&DiskError),
         lease: &Lease,
     ) -> Result<Self, String> {
         let groups =
@@ -63,7 +75,7 @@ impl DirectorySource {
             Err(_) => return Err("it has several Raft groups; use mako-raft convert first".into()),
         };
         let directory = disk::group_directory(data_dir, group);
-        let (mut history, snapshot) = contents(&directory, required, warn, lease)?;
+        let (mut history, snapshot) = contents(&directory, required, warn, report, lease)?;
         let survey = history.survey();
         membership::check_directory(data_dir, survey.process, warn)?;
         if required.is_none() && survey.torn_records > 0 {
@@ -152,6 +164,7 @@ fn contents(
     directory: &Path,
     required: Option<LogIndex>,
     warn: fn(&str),
+    report: &dyn Fn(&DiskError),
     lease: &Lease,
 ) -> Result<Contents, String> {
     let salvaged = |finding: &str| -> Result<Contents, String> {
@@ -170,6 +183,8 @@ fn contents(
         Ok(survey) => survey,
         Err(error) if !error.is_in_segment() => return Err(error.to_string()),
         Err(damage) if required.is_some() => {
+            lease.check()?;
+            report(&damage);
             return Err(format!(
                 "{damage}; back up another replica, or rescue this one's data directory with -r"
             ));

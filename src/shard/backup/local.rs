@@ -14,6 +14,7 @@ use crate::backup::{self, BackupError, DirectorySource, Freshness, Output, Runni
 use crate::ids::LogIndex;
 use crate::replica::output::Status;
 use crate::shard::{Error, Instance};
+use crate::storage::disk::DiskError;
 use crate::sys::descriptors;
 
 /// Writes and commits a backup of the replica that has this `status`. Returns its last entry.
@@ -78,7 +79,11 @@ impl RunningReplica for Local<'_> {
         check_descriptors(path)?;
         let required =
             required.max(ask(&self.instance.runtime, |it| it.backup_reach())?.unwrap_or_default());
-        DirectorySource::open(path, Some(required), |text| log::warn!("backup: {text}"))
+        let room_left = self.instance.runtime.room_left();
+        let report =
+            |error: &DiskError| room_left.iter().for_each(|it| it.report_read_error(error));
+        let warn = |text: &str| log::warn!("backup: {text}");
+        DirectorySource::open_reporting(path, Some(required), warn, &report)
     }
 }
 
