@@ -1,5 +1,6 @@
 //! Where clients come from: the status port, or the control socket.
 
+mod handshake_log;
 mod https;
 
 use std::io::{self, Read, Write};
@@ -30,7 +31,8 @@ impl Listener {
         match self {
             Self::Port(listener, None) => Ok(Connection::Port(descriptors::accept(listener)?.0)),
             Self::Port(listener, Some(https)) => {
-                let stream = HttpsStream::new(descriptors::accept(listener)?.0, https.clone())?;
+                let (socket, client) = descriptors::accept(listener)?;
+                let stream = HttpsStream::new(socket, client, https.clone())?;
                 Ok(Connection::Https(Box::new(stream)))
             }
             Self::Control(socket) => Ok(Connection::Control(socket.accept()?)),

@@ -99,7 +99,7 @@ pub(super) fn open(
     let is_https = mode != StatusTls::Off;
     let certificates =
         instance.runtime.certificates.clone().filter(|_| is_https || !operators.is_empty());
-    let tls = certificates.map(|certificates| PortTls { certificates, mode, operators });
+    let tls = certificates.map(|certificates| PortTls::new(certificates, mode, operators));
     let scheme = if is_https { "https" } else { "http" };
     let or_nc = if !is_https && protocol.allows_text { " or nc" } else { "" };
     let (history, backups, audit_log) = Default::default();

@@ -59,7 +59,7 @@ fn fixed_cause(error: &Error) -> &'static str {
     match error {
         Error::RequiredEkuNotFoundContext(_) | Error::EmptyEkuExtension => {
             "has the wrong extended key usage: a replica needs both serverAuth and clientAuth, \
-             which intermediate certificates must allow too"
+             and an operator needs clientAuth, which intermediate certificates must allow too"
         }
         Error::CaUsedAsEndEntity => {
             "is a CA certificate (basicConstraints CA:TRUE); issue one with CA:FALSE from that CA"

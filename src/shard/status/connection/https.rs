@@ -1,13 +1,14 @@
 //! A client of a status port that speaks HTTPS, to everyone or only to operators.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
-use std::net::Shutdown;
+use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
 
 use bytes::BytesMut;
 use mio::net::TcpStream;
 use rustix::net::sockopt;
 
+use super::handshake_log::HandshakeLog;
 use crate::shard::status::page::Page;
 use crate::tls::{self, PeerCertificate, Session, Tls};
 use crate::types::tls::StatusTls;
@@ -30,18 +31,26 @@ pub(in crate::shard::status) struct PortTls {
     /// If it is off, the port accepts both plaintext and mutual TLS.
     pub mode: StatusTls,
     pub operators: Arc<[String]>,
+    log: Arc<HandshakeLog>,
+}
+
+impl PortTls {
+    pub fn new(certificates: Arc<Tls>, mode: StatusTls, operators: Arc<[String]>) -> Self {
+        Self { certificates, mode, operators, log: Arc::default() }
+    }
 }
 
 impl From<Https> for PortTls {
     fn from(Https { certificates, requires_certificate }: Https) -> Self {
         let mode = if requires_certificate { StatusTls::Mutual } else { StatusTls::On };
-        Self { certificates, mode, operators: Arc::default() }
+        Self::new(certificates, mode, Arc::default())
     }
 }
 
 /// Reads and writes plaintext, and does the handshake on the way. It never blocks.
 pub(in crate::shard::status) struct HttpsStream {
     socket: TcpStream,
+    client: SocketAddr,
     tls: PortTls,
     /// `None` unless the client has begun a handshake.
     session: Option<Session>,
@@ -49,10 +58,10 @@ pub(in crate::shard::status) struct HttpsStream {
 }
 
 impl HttpsStream {
-    pub fn new(socket: TcpStream, tls: PortTls) -> io::Result<Self> {
+    pub fn new(socket: TcpStream, client: SocketAddr, tls: PortTls) -> io::Result<Self> {
         // An operator is never dropped to make room, so TCP must notice one that has gone.
         sockopt::set_socket_keepalive(&socket, true)?;
-        Ok(Self { socket, tls, session: None, has_begun: false })
+        Ok(Self { socket, client, tls, session: None, has_begun: false })
     }
 
     pub fn socket_mut(&mut self) -> &mut TcpStream {
@@ -74,7 +83,7 @@ impl HttpsStream {
 
     /// Looks at the first byte. A client that should have spoken TLS is told so, in HTTP.
     fn begin(&mut self) -> io::Result<()> {
-        let (mut request, PortTls { certificates, mode, operators }) = ([0; 4096], &self.tls);
+        let (mut request, PortTls { certificates, mode, operators, .. }) = ([0; 4096], &self.tls);
         let has_ended = self.socket.peek(&mut request[..1])? == 0;
         if tls::begins_record(request[0]) {
             self.session = Some(match mode {
@@ -110,6 +119,11 @@ impl Read for HttpsStream {
         }
         let Some(session) = &mut self.session else { return self.socket.read(bytes) };
         let received = session.receive(&self.socket, &mut BytesMut::new(), bytes);
+        // The errors of the socket have other kinds than those of TLS.
+        let refusal = received.as_ref().err().filter(|error| error.kind() == ErrorKind::Other);
+        if let Some(error) = refusal.filter(|_| session.is_handshaking()) {
+            self.tls.log.failed(self.client, &error.to_string());
+        }
         // The next message of the handshake, or an alert. A failure shows in a later call.
         let _ = self.flush();
         received

@@ -2,9 +2,12 @@
 
 use std::fs;
 
+use harness::wait::eventually;
+
+use super::openssl::{authority, issue, run, P256};
 use super::running::client;
 use super::{check, path, shard};
-use crate::replicas::{self, Shard, PROCESSES};
+use crate::replicas::{self, Replica, Shard, PROCESSES};
 
 /// The HTTP status of a harmless command to p1 with this certificate, or 000 if TLS has refused it.
 fn post(shard: &Shard, scheme: &str, certificate: Option<&str>) -> String {
@@ -35,6 +38,49 @@ fn only_a_listed_operator_gives_commands_whatever_the_status_port_speaks() {
         );
         shard.once(1, &["transfer", "--to", "p1", "--operator", "former"], &["raft.tls.operators"]);
     }
+}
+
+#[test]
+fn the_cause_of_a_refused_certificate_is_named_and_logged_once() {
+    replicas::be_one_if_told();
+    let shard = shard("    status: mutual\n    operators: ops\n");
+    authority(&shard, "ca");
+    authority(&shard, "other");
+    for name in PROCESSES {
+        issue(&shard, (name, "ca"), P256, &format!("subjectAltName=DNS:{name},IP:{}", shard.host));
+    }
+    let log = shard.path("log");
+    let mut p1 = shard.replica("p1", &shard.file());
+    let _p1 = Replica::spawn(p1.env("RUST_LOG", "warn").stderr(fs::File::create(&log).unwrap()));
+    let logged = |part: &str| {
+        let text = fs::read_to_string(&log).unwrap();
+        let is_cause = |line: &&str| line.contains("status port") && line.contains(part);
+        (text.lines().filter(is_cause).count() == 1).then_some(()).ok_or(text)
+    };
+    let (operator, name) = ("operator-ops", "subjectAltName=URI:urn:mako-raft:operator:ops");
+    let status = ["status", "--operator", "ops"];
+
+    issue(&shard, (operator, "ca"), P256, &format!("{name} extendedKeyUsage=serverAuth"));
+    for _ in 0..3 {
+        shard.until(
+            1,
+            &status,
+            &["operator-ops.pem has the wrong extended key usage", "clientAuth"],
+        );
+    }
+    logged("clientAuth").unwrap();
+
+    issue(&shard, (operator, "other"), P256, name);
+    shard.until(1, &status, &["does not trust the CA of our certificate"]);
+    logged("was not issued by a CA").unwrap();
+
+    let sign = "openssl x509 -req -CA ca.pem -CAkey ca.key -extfile extensions -days 0";
+    run(&shard, &format!("{sign} -in {operator}.csr -out {operator}.pem"));
+    shard.until(1, &status, &["operator-ops.pem expired on"]);
+    eventually(|| {
+        post(&shard, "https", Some(operator));
+        logged("expired on")
+    });
 }
 
 #[test]
