@@ -164,6 +164,8 @@ impl Bench {
         let told = self.host.notices.iter().any(|(_, text)| text.contains(why));
         assert!(told, "no line with {why:?} among {:?}", self.host.notices);
         assert!(self.host.replica.status().refused_messages > 0, "it is counted");
+        let peers = self.host.replica.peer_views();
+        assert!(peers.iter().any(|peer| peer.refusal.is_some()), "the status has its cause");
         self.host.notices.clear();
         for _ in 0..5 {
             self.tick();

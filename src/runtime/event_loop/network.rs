@@ -65,7 +65,7 @@ impl Network {
         if let Some(suppressed) = self.bad_frames.admit(clock::now()) {
             log::warn!("{from} sent an invalid message: {what}{suppressed}");
         }
-        self.transport.disconnect(from, format!("it sent an invalid message: {what}"));
+        self.transport.reject(from, format!("it sent an invalid message: {what}"));
     }
 
     pub fn log_bad_introduction(&mut self, from: ProcessId, what: &str) {

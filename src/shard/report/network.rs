@@ -69,6 +69,16 @@ pub struct LinkError {
     pub error: String,
     /// An older connection is still open, but would not come back after a restart.
     pub has_old_connection: bool,
+    /// Between members of one shard: one has refused the other within the last few seconds.
+    pub refused: bool,
+}
+
+impl LinkError {
+    /// For the operator. `from` is the process that reports the error.
+    pub(crate) fn sentence(&self, from: &str) -> String {
+        let state = if self.refused { "is refused" } else { "has failed" };
+        format!("The link of {from} to {} {state}: {}.", self.to, self.error)
+    }
 }
 
 /// The traffic since the start of the replica.

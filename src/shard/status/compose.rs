@@ -49,7 +49,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
             dropped_frames: traffic.frames_dropped + traffic.frames_lost,
             refused_handshakes: traffic.handshakes_refused,
         }),
-        link_errors: sample.link_errors.iter().map(|it| link_error(sample, it)).collect(),
+        link_errors: super::links::errors(sample),
         database_state: status.map(|status| status.snapshot.database).into(),
         snapshot: status.map(|status| snapshot::compose::snapshot(&status.snapshot, name)),
         watermark: status.and_then(watermark::of),
@@ -129,7 +129,7 @@ fn replica(sample: &Sample<'_>, status: &Status) -> Replica {
     }
 }
 
-fn link_error(sample: &Sample<'_>, error: &link::LinkError) -> LinkError {
+pub(super) fn link_error(sample: &Sample<'_>, error: &link::LinkError) -> LinkError {
     let (to, shard) = match &error.to {
         LinkTarget::Peer(process) => (sample.name(*process).to_owned(), None),
         LinkTarget::OtherShard(shard, name) => (name.clone(), Some(*shard)),
@@ -139,6 +139,7 @@ fn link_error(sample: &Sample<'_>, error: &link::LinkError) -> LinkError {
         shard,
         error: error.cause.clone(),
         has_old_connection: error.has_old_connection,
+        refused: error.is_refusal,
     }
 }
 

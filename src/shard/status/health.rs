@@ -98,6 +98,7 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
         problems.extend(status.disk.and_then(|DiskStatus { report, .. }| {
             disk_explanation(name, report.state, report.sync_us.map(|us| us as f64 / 1e6))
         }));
+        problems.extend(super::links::refusals(sample));
         let advice = status.advice.as_deref().map(|advice| advice.trim_end_matches('.'));
         problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
         problems.extend(split(status));
@@ -105,7 +106,7 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
             status
                 .cluster
                 .iter()
-                .flat_map(|it| it.problem.iter().chain(&it.failing_calls))
+                .flat_map(|it| it.failing_calls.iter().chain(&it.problem))
                 .map(|it| format!("{it}.")),
         );
         problems.extend(status.check.and_then(|it| Checks::of(it).problem()));

@@ -1,8 +1,30 @@
-//! The link to each peer and the flow over it, as metrics.
+//! The link to each peer and the flow over it, as metrics, and the links that are refused.
 
-use crate::shard::report::{FlowLimit, Link, Peer, Report};
+use crate::shard::report::{FlowLimit, Link, LinkError, Peer, Report};
 
+use super::compose::link_error;
 use super::metrics::{label, Metrics};
+use super::sample::Sample;
+
+/// The errors of the transport, and the messages that the replica has refused.
+pub(super) fn errors(sample: &Sample<'_>) -> Vec<LinkError> {
+    let messages = sample.peers.iter().filter_map(|peer| {
+        Some(LinkError {
+            to: sample.name(peer.process).to_owned(),
+            shard: None,
+            error: format!("it sent an invalid message: {}", peer.refusal.as_ref()?),
+            has_old_connection: peer.is_connected,
+            refused: true,
+        })
+    });
+    sample.link_errors.iter().map(|error| link_error(sample, error)).chain(messages).collect()
+}
+
+/// A sentence for each peer that this replica refuses, or that refuses it.
+pub(super) fn refusals(sample: &Sample<'_>) -> Vec<String> {
+    let me = sample.name(sample.topology.me);
+    errors(sample).iter().filter(|error| error.refused).map(|error| error.sentence(me)).collect()
+}
 
 pub(super) fn write(metrics: &mut Metrics, report: &Report) {
     let labelled = |peer: &Peer| format!("to=\"{}\"", label(&peer.process));

@@ -3,8 +3,9 @@
 //!
 //! `voters.rs` decides which voters count, and `links.rs` describes the links that do not work.
 //! `histories.rs` names the replicas whose committed entries contradict each other, and
-//! `disks.rs` those whose disks are not healthy.
+//! `disks.rs` those whose disks are not healthy. `causes.rs` collects the causes that precede general advice.
 
+mod causes;
 mod disks;
 mod histories;
 mod links;
@@ -15,6 +16,7 @@ use std::fmt::Display;
 use std::ops::Deref;
 
 use super::report::{Completeness, DatabaseState, MixedDurability, Report, Role};
+pub use causes::causes;
 pub use disks::{faulty_disks, slow_disks};
 pub use histories::Fork;
 pub use links::unrenewable_links;
@@ -60,7 +62,7 @@ fn check_service(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
             Some(shard) => format!("It waits for shard {shard}; see the status of that shard."),
             None => SEE_MANUAL.to_owned(),
         };
-        let advice = faulty_disks(answers).unwrap_or(advice);
+        let advice = causes::before(faulty_disks(answers).unwrap_or(advice), answers);
         return Err(Problem::Failed(format!("{}The shard accepts no logs. {advice}", fork())));
     }
     Ok(())
@@ -167,7 +169,7 @@ pub fn health(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
             format!("Not every replica is running with a complete database. {SEE_MANUAL}")
         }),
     };
-    Err(Problem::NotYet(problem))
+    Err(Problem::NotYet(causes::before(problem, answers)))
 }
 
 /// The leader sees only that the database is missing, and would advise waiting.
@@ -184,10 +186,8 @@ fn control_socket_problem((name, answer): (String, &Report)) -> Option<String> {
 
 fn cluster_problem((name, answer): (String, &Report)) -> Option<String> {
     let cluster = answer.cluster.as_ref()?;
-    Some(format!(
-        "{name}: {}.",
-        printable(cluster.problem.as_ref().or(cluster.failing_calls.as_ref())?)
-    ))
+    let problem = cluster.failing_calls.as_ref().or(cluster.problem.as_ref())?;
+    Some(format!("{name}: {}.", printable(problem)))
 }
 
 /// These replicas still trust their previous CA, and would not survive a restart.

@@ -1,6 +1,7 @@
 //! `mako-raft force-new-cluster`: one survivor goes on alone.
 
 use mako_raft::config::settings::BootstrapMode;
+use mako_raft::shard::verdict::causes;
 use mako_raft::shard::DatabaseState;
 
 use crate::arguments::ForceNewCluster;
@@ -26,8 +27,11 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
         let others = replicas.processes().iter().filter(|process| process.name != *name);
         let missing = others.filter(|process| !connected(&process.name));
         let missing: Vec<&str> = missing.map(|process| process.name.as_str()).collect();
+        // A process that is refused is running, so the survivor would split the shard.
+        let causes = causes(&[(name.as_str(), Ok(&*status))]);
+        let causes: String = causes.into_iter().map(|cause| cause + " ").collect();
         return Err(Unfinished::NotYet(format!(
-            "Nothing has been changed. {name} would begin a new generation of the shard from its \
+            "Nothing has been changed. {causes}{name} would begin a new generation of the shard from its \
              own log, as the only voter. Its database is {}.{caveat} Not connected to it: {}. Logs that \
              only they had will be lost, and if they still run with their data, there will be two \
              shards. Confirm that they are permanently stopped, then repeat with --yes.",

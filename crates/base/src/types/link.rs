@@ -46,6 +46,9 @@ pub struct LinkStatus {
     pub is_rate_limited: bool,
 }
 
+/// The status shows a refusal for this long. A refused process dials again every second.
+pub const REFUSAL_MS: u64 = 5_000;
+
 /// Why the last connection to a process has failed or ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinkError {
@@ -55,6 +58,8 @@ pub struct LinkError {
     pub cause: String,
     /// An older connection still works, but could not be opened again.
     pub has_old_connection: bool,
+    /// Between members of one shard: one has recently refused the other.
+    pub is_refusal: bool,
 }
 
 /// The process at the other end of a link.

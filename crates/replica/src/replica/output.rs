@@ -394,6 +394,8 @@ pub struct PeerView {
     pub flow: FlowStatus,
     /// Of a member that follows this leader: the entries that it has not acknowledged.
     pub lag_entries: Option<u64>,
+    /// Why one of its messages has recently been refused.
+    pub refusal: Option<String>,
 }
 
 /// Committed entries of one lineage differ between replicas.

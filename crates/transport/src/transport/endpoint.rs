@@ -1,6 +1,5 @@
 //! The public face of the transport. It passes the results of each component to the others.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,6 +18,7 @@ use super::handshake::{
     Handshakes, NameTag, Policy, Purpose, TlsMode,
 };
 use super::inquiry::{Inquiries, InquiryEvent};
+use super::link_errors::LinkErrors;
 use super::links::{Links, LostLink, Offload, SendError};
 use super::listener::Listener;
 use super::peers::{LookupResult, Peer, Peers};
@@ -27,7 +27,7 @@ use super::prober::{Finding, Prober};
 use super::published::PublishedText;
 use super::settings::{PeerAddress, TransportConfig, TransportCounters, TransportError};
 use crate::ids::{Files, Level, ProcessId, Time};
-use crate::types::link::{LinkError, LinkStatus, LinkTarget};
+use crate::types::link::{LinkError, LinkStatus};
 use crate::types::members::ShardName;
 use crate::types::wire::Frame;
 
@@ -48,8 +48,7 @@ pub struct Transport {
     prober: Prober,
     inquiries: Inquiries,
     cluster: Option<ClusterLinks>,
-    /// Why the last link or attempt to each peer has ended, until another one succeeds.
-    errors: BTreeMap<ProcessId, String>,
+    errors: LinkErrors,
     events: EventQueue,
     text: PublishedText,
 }
@@ -94,7 +93,7 @@ impl Transport {
             links: Links::new(config.limits),
             inquiries: Inquiries::default(),
             cluster: None,
-            errors: BTreeMap::new(),
+            errors: LinkErrors::default(),
             events: EventQueue::default(),
             text: PublishedText::default(),
         };
@@ -155,7 +154,7 @@ impl Transport {
             self.stop_dialling(id);
             self.prober.remove(id);
             self.peers.remove(id);
-            self.errors.remove(&id);
+            self.errors.remove(id);
         }
         for address in peers {
             let id = address.id;
@@ -205,16 +204,9 @@ impl Transport {
 
     /// The last error for each process, in this shard or another, to which no link could be opened since.
     pub fn link_errors(&self) -> Vec<LinkError> {
-        let error = |(&peer, cause): (&ProcessId, &String)| LinkError {
-            to: LinkTarget::Peer(peer),
-            cause: cause.clone(),
-            has_old_connection: self.links.get(peer).is_some(),
-        };
-        self.errors
-            .iter()
-            .map(error)
-            .chain(self.cluster.iter().flat_map(ClusterLinks::errors))
-            .collect()
+        let error = |peer| self.errors.get(peer, self.links.get(peer).is_some(), self.local.now);
+        let in_shard = self.peers.iter().map(Peer::id).filter_map(error);
+        in_shard.chain(self.cluster.iter().flat_map(ClusterLinks::errors)).collect()
     }
 
     /// The shard is at `level`. Processes that do not support it are disconnected and refused.
@@ -368,6 +360,12 @@ impl Transport {
     pub fn disconnect(&mut self, peer: ProcessId, reason: String) {
         let lost = self.links.close(peer, reason);
         self.on_links_lost(lost);
+    }
+
+    /// The same because of a message of `peer`. The status shows the reason even if the link returns.
+    pub fn reject(&mut self, peer: ProcessId, reason: String) {
+        self.errors.message_refused(peer, reason.clone(), self.local.now);
+        self.disconnect(peer, reason);
     }
 
     /// Blocks for at most `close_ms` to send what is queued, and closes all sockets. Afterwards the
@@ -526,9 +524,8 @@ impl Transport {
         }
         if let Some(Dial { peer, purpose: Purpose::Link { .. }, .. }) = failed.dial {
             self.dialler.failed(peer, &failed.failure, self.local.now);
-            let cause = super::handshake::explain_failure(&failed.failure, &self.local.policy);
-            self.errors.extend(cause.map(|cause| (peer, cause)));
         }
+        self.errors.handshake_failed(failed, &self.local.context(&self.peers, &self.links));
     }
 
     fn open_link(&mut self, handshake: Handshake, theirs: &Greeting) {
@@ -545,7 +542,7 @@ impl Transport {
         // The text comes first, so a follower has it by the time that it knows its leader.
         self.links.publish(&self.text);
         self.dialler.succeeded(peer);
-        self.errors.remove(&peer);
+        self.errors.link_opened(peer);
         self.inquiries.cancel(peer);
         self.prober.link_opened(peer, run, dialled, *now);
         self.events.reset(Topic::Unreachable(peer));
@@ -574,7 +571,7 @@ impl Transport {
             } else {
                 self.prober.stop(peer);
             }
-            self.errors.insert(peer, reason.clone());
+            self.errors.link_lost(peer, reason.clone());
             self.events.push(TransportEvent::Down { peer, reason });
             if link.has_stalled() {
                 self.events.push(TransportEvent::Stalled { peer });

@@ -13,6 +13,7 @@
 //! | `dialler.rs` | when, where and how a peer is dialled |
 //! | `handshake/` | every connection until it is established or refused |
 //! | `links.rs`, `link/`, `shutdown.rs` | all links; one link; their orderly end |
+//! | `link_errors.rs` | why a peer has no link, for the status |
 //! | `connection.rs`, `outbox.rs`, `frame.rs` | a control connection, its queue and its format |
 //! | `prober.rs` | whether a peer that has closed its link is dead |
 //! | `inquiry/` | short exchanges between processes without a link |
@@ -45,6 +46,7 @@ pub mod handshake;
 mod inquiry;
 #[doc(hidden)]
 pub mod link;
+mod link_errors;
 mod links;
 mod listener;
 mod listening;

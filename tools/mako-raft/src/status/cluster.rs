@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use mako_raft::shard::verdict::{accepts, leader, printable, reached, split, voters, word};
+use mako_raft::shard::verdict::{accepts, causes, leader, printable, reached, split, voters, word};
 
 use super::render::{document, notes, verdict};
 use super::{conclude, repeat, warn_of_setup, Findings};
@@ -21,6 +21,7 @@ struct ShardFindings {
     warnings: String,
     /// The shard that its leader waits for.
     awaited: Option<usize>,
+    knows_cause: bool,
     conclusion: Result<String, Unfinished>,
 }
 
@@ -50,11 +51,13 @@ pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> 
                     awaited: leader(answers)
                         .and_then(|it| it.cluster.as_ref()?.waits_for)
                         .map(usize::from),
+                    knows_cause: !causes(answers).is_empty(),
                     conclusion,
                 }
             })
         });
-        let order = causes_first(&Vec::from_iter(findings.iter().map(|it| it.awaited)));
+        let awaited = Vec::from_iter(findings.iter().map(|it| it.awaited));
+        let order = causes_first(&awaited, |shard| findings[shard].knows_cause);
         let text = if arguments.json {
             let documents: Vec<_> = findings.iter().map(|it| it.document.trim_end()).collect();
             format!("[{}]\n", documents.join(","))
@@ -87,11 +90,15 @@ pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> 
 
 /// The numbers of the shards, given the one that each waits for. The shards that hold others up come
 /// first, and those that only wait come last, because the operator acts on the first advice.
-pub(super) fn causes_first(awaited: &[Option<usize>]) -> Vec<usize> {
+/// Among equals, a shard that knows a cause precedes one that sees only its consequences.
+pub(super) fn causes_first(
+    awaited: &[Option<usize>],
+    knows_cause: impl Fn(usize) -> bool,
+) -> Vec<usize> {
     let mut order: Vec<usize> = (0..awaited.len()).collect();
     order.sort_by_key(|&shard| {
         let waits_for_other = awaited[shard].is_some_and(|other| other != shard);
-        (waits_for_other, !awaited.contains(&Some(shard)))
+        (waits_for_other, !awaited.contains(&Some(shard)), !knows_cause(shard))
     });
     order
 }

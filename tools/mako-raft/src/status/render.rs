@@ -6,8 +6,8 @@ use mako_raft::helper::status::assessment::tolerance_sentence;
 use mako_raft::helper::status::{human_age, human_size};
 use mako_raft::shard::report::{ClusterReport, DatabaseState, Report, Role, TlsMode};
 use mako_raft::shard::verdict::{
-    accepts, difference, leader, mixed_durability, printable, reached, slow_disks, split, voters,
-    word,
+    accepts, causes, difference, leader, mixed_durability, printable, reached, slow_disks, split,
+    voters, word,
 };
 use serde_json::json;
 
@@ -69,6 +69,7 @@ fn facts(answers: &Answers<'_>) -> String {
 pub fn notes(answers: &Answers<'_>) -> String {
     let mut text = difference(answers).map_or_else(String::new, |problem| problem + "\n");
     text.extend(last_executor(answers));
+    text.extend(causes(answers).into_iter().map(|cause| cause + "\n"));
     text.extend(refusals(answers).map(|it| format!("Warning: {it}.\n")));
     text.extend(slow_disks(answers).map(|it| format!("Warning: {it}\n")));
     text.extend(mixed_durability(answers).map(|it| format!("Warning: {it}\n")));

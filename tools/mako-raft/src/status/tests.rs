@@ -289,8 +289,24 @@ fn the_leaders_reason_for_an_outage_is_shown_whatever_its_position() {
 }
 
 #[test]
+fn an_earlier_releases_error_between_running_members_precedes_the_advice() {
+    let mut stranded = earlier_version("follower");
+    stranded["shard_accepts_logs"] = false.into();
+    stranded["replica"]["advice"] = "run force-new-cluster".into();
+    let other = stranded.clone();
+    stranded["link_errors"] = json!([{ "to": "p2", "error": "raise\u{1b} raft.level_max" }]);
+    let mut answers = [("p1", Ok(stranded)), ("p2", Ok(other))];
+    let text = described(&answers);
+    let before_advice = text.split("force-new-cluster").next().unwrap();
+    assert!(before_advice.contains("raise\u{fffd} raft.level_max"), "{text}");
+    answers[1].1 = Err("connection refused".to_owned());
+    assert!(!described(&answers).contains("level_max"));
+}
+
+#[test]
 fn a_shard_comes_before_those_that_wait_for_it() {
-    use super::cluster::causes_first;
+    assert_eq!(super::cluster::causes_first(&[Some(1), Some(0)], |shard| shard == 1), [1, 0]);
+    let causes_first = |awaited: &[_]| super::cluster::causes_first(awaited, |_| false);
     assert_eq!(causes_first(&[None, None, None]), [0, 1, 2]);
     assert_eq!(causes_first(&[Some(1), Some(1)]), [1, 0]);
     assert_eq!(causes_first(&[Some(1), Some(2), None]), [2, 1, 0]);

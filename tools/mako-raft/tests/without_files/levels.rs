@@ -1,4 +1,4 @@
-//! Restarts with another `raft.level_max`.
+//! Members whose levels differ.
 
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use harness::SOON;
 use mako_raft::{Error, Shard};
 
 use super::until;
+use crate::replicas::{said, tool};
 
 #[test]
 fn the_status_warns_while_a_missing_member_prevents_compaction() {
@@ -67,4 +68,32 @@ fn a_level_max_below_the_committed_level_fails_the_start() {
         }
         shut_down([&start(level).unwrap()]);
     }
+}
+
+#[test]
+fn a_member_that_is_refused_for_its_level_is_named_before_other_advice() {
+    let layout = Layout::new();
+    let start = |builder| start_shard(&builder, Arc::new(IgnoresLogs));
+    let in_memory = |name| layout.one_of(name, &NAMES);
+    let a = start(in_memory("a").set("control_socket", layout.path("a").to_str().unwrap()));
+    let [b, c] = ["b", "c"].map(|name| start(in_memory(name)));
+    let level = || a.report().replica.and_then(|replica| replica.level);
+    eventually(|| (level() >= Some(1)).then_some(()).ok_or(level()));
+    wait_for_voters(&a, &NAMES);
+    shut_down([&c]);
+    drop(c);
+
+    let _c = start(in_memory("c").set("level_max", "0"));
+    until(&layout, 3, "status -f a", "raft.level_max");
+
+    drop(b);
+    until(&layout, 1, "status -f a", "force-new-cluster");
+    for line in ["status -f a", "force-new-cluster -f a -P a"] {
+        let output = tool().args(line.split(' ')).current_dir(&layout.directory).output();
+        let text = said(&output.unwrap());
+        let before_advice = text.split("force-new-cluster").next().unwrap();
+        assert!(before_advice.contains("raft.level_max"), "{text}");
+    }
+    // The process with the higher id dials, so `a` knows the refusal as the side that accepts.
+    assert!(a.report().problems[0].contains("raft.level_max"));
 }

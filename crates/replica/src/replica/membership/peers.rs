@@ -80,6 +80,8 @@ pub struct Peer {
     pub reads_disk_reports: bool,
     /// Its own last report, if it has a disk and sends any.
     pub disk: Option<DiskReport>,
+    /// When one of its messages was last refused, and why.
+    pub refusal: Option<(Time, String)>,
     /// What may be on its way to it.
     pub flow: FlowController,
     /// The commit index in the last append to it.

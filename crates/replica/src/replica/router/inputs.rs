@@ -411,6 +411,10 @@ impl Replica {
 
     pub(super) fn refuse_message(&mut self, from: ProcessId, why: &str) {
         self.peers.refused_messages += 1;
+        let now = self.now();
+        if let Some(peer) = self.peers.get_mut(from) {
+            peer.refusal = Some((now, why.to_owned()));
+        }
         let text = format!("refused a message from {from}: {why}");
         self.remind("refused", "", Severity::Warning, text);
     }

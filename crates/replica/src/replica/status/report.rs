@@ -10,6 +10,7 @@ use crate::replica::node::Node;
 use crate::replica::output::{PeerView, Role, Status};
 use crate::replica::phase::Phase;
 use crate::replica::{membership, snapshot};
+use crate::types::link::REFUSAL_MS;
 
 use super::stalls;
 use super::view::View;
@@ -117,6 +118,8 @@ pub fn peers(node: Option<&Node>, view: &membership::View) -> Vec<PeerView> {
         let standing = peer.standing.as_ref().filter(|standing| standing.member.is_some());
         let is_witness = report.map(|it| it.is_witness).or(standing.map(|it| it.is_witness));
         let acknowledged = acknowledged(process);
+        let refusal =
+            peer.refusal.as_ref().filter(|(at, _)| view.now.millis_since(*at) < REFUSAL_MS);
         PeerView {
             process,
             is_connected: peer.run.is_some(),
@@ -125,6 +128,7 @@ pub fn peers(node: Option<&Node>, view: &membership::View) -> Vec<PeerView> {
             delivered: report.filter(|_| leads).map(|report| report.delivered),
             round_trips: peer.round_trips.took(),
             link: peer.link,
+            refusal: refusal.map(|(_, why)| why.clone()),
             flow: peer.flow.status(leads, view.config.limits.window_bounds(), view.now),
             lag_entries: node
                 .zip(acknowledged)

@@ -166,6 +166,7 @@ impl ClusterLinks {
         self.targets.errors().map(|(key, cause)| LinkError {
             to: LinkTarget::OtherShard(key.0, key.1.name.clone()),
             cause: cause.to_owned(),
+            is_refusal: false,
             has_old_connection: self
                 .links()
                 .any(|(_, it)| it.has_old_certificate && it.leads_to(key)),

@@ -43,10 +43,27 @@ fn who_does_not_speak_the_shards_level_is_disconnected_and_stays_out_and_both_si
             nodes[0].said(&ranges) && nodes[1].said(&ranges)
         });
         assert!(held.said(&["upgrade this process"]) && other.said(&["upgrade it"]));
+        until("both report a refusal", &mut [&mut held, &mut other], |nodes| {
+            let mut errors = nodes.iter().map(|node| node.transport.link_errors());
+            errors.all(|all| all.iter().any(|it| it.is_refusal && it.cause.contains("level_max")))
+        });
         assert_eq!((held.ups(new), other.ups(old)), (1, 1), "connected once, before");
         let why = |event: &TransportEvent| matches!(event, TransportEvent::Down { reason, .. } if reason.contains(ranges[2]));
         assert_eq!(other.count(why), 1);
     }
+}
+
+#[test]
+fn a_refused_message_is_reported_for_a_while_although_the_link_returns() {
+    let shard = Shard::new(2);
+    let (mut zero, mut one) = pair(&shard);
+    zero.transport.reject(ProcessId(1), "it sent nonsense".to_owned());
+    until("a new link", &mut [&mut zero, &mut one], |nodes| nodes[0].ups(1) == 2);
+    let errors = zero.transport.link_errors();
+    assert!(errors[0].is_refusal && errors[0].cause == "it sent nonsense", "{errors:?}");
+    until("it has expired", &mut [&mut zero, &mut one], |nodes| {
+        nodes[0].transport.link_errors().is_empty()
+    });
 }
 
 #[test]

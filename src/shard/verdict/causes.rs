@@ -1,0 +1,44 @@
+//! The causes that replicas know. They come before general advice, which may discard data.
+
+use std::collections::BTreeMap;
+
+use super::{leader, printable, reached, Answer, Answers};
+
+/// Sentences for the refusals between members, and for the host's calls that keep failing.
+pub fn causes(answers: &Answers<'_, impl Answer>) -> Vec<String> {
+    let calls = reached(answers).filter_map(|(name, answer)| {
+        Some(format!("{name}: {}.", printable(answer.cluster.as_ref()?.failing_calls.as_ref()?)))
+    });
+    refusals(answers).into_iter().chain(calls).collect()
+}
+
+/// One sentence for each pair of members. Without a leader, nobody reports the missing links, so
+/// any error between two running members is included. That also covers earlier releases, which do
+/// not mark their refusals.
+fn refusals(answers: &Answers<'_, impl Answer>) -> Vec<String> {
+    let mut by_pair = BTreeMap::new();
+    for (name, answer) in reached(answers) {
+        for link in answer.link_errors.iter().filter(|link| link.shard.is_none()) {
+            let other = printable(&link.to);
+            let is_unexplained = leader(answers).is_none()
+                && !link.has_old_connection
+                && reached(answers).any(|(running, _)| running == other);
+            if !link.refused && !is_unexplained {
+                continue;
+            }
+            let mut pair = [name.clone(), other.clone()];
+            pair.sort();
+            if link.refused || !by_pair.contains_key(&pair) {
+                by_pair.insert(pair, printable(&link.sentence(&name)));
+            }
+        }
+    }
+    by_pair.into_values().collect()
+}
+
+/// Puts the refusals between members in front of `advice`.
+pub(super) fn before(advice: String, answers: &Answers<'_, impl Answer>) -> String {
+    let mut sentences = refusals(answers);
+    sentences.push(advice);
+    sentences.join(" ")
+}
