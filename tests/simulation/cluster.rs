@@ -132,6 +132,51 @@ fn lost_calls_raise_no_alarm_between_leaders_without_channels() -> Checked {
     Ok(())
 }
 
+#[test]
+fn no_shard_has_status_0_while_lost_calls_end_epoch_after_epoch() -> Checked {
+    let (ours, theirs) = ([0, 1, 2], [3, 4, 5]);
+    for has_channels in [false, true] {
+        let plan = bank(0, &[Feature::Cluster, Feature::Undo]);
+        let plan = Plan { shards: 2, cross_permille: 500, ..plan };
+        let mut world = World::new(plan, Detail::Nothing);
+        if !has_channels {
+            ours.iter()
+                .for_each(|&it| world.machines[it].software = Software::at(Level::COMPRESSION));
+        }
+        (0..6).for_each(|it| world.start(it));
+        assert!(await_service(&mut world, 10_000)?);
+        let zeros = |world: &World| [0, 1].map(|shard| operator::status::is_zero(world, shard));
+        world.expect("the status is 0", |world| zeros(world) == [true; 2])?;
+        let paths = both_ways(&ours, &theirs);
+        set(&mut world, &paths, Loss::Calls, true);
+        assert!(world.run_to(Count::FailedCall, 5_000)?.is_some());
+        for step in 0..300 {
+            world.run_ms(100)?;
+            assert_eq!(zeros(&world), [false; 2], "channels: {has_channels}, step {step}");
+        }
+        set(&mut world, &paths, Loss::Calls, false);
+        world.run_ms(if has_channels { 62_000 } else { 15_000 })?;
+        assert_eq!(zeros(&world), [true; 2], "channels: {has_channels}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_shard_that_is_only_called_reports_slowly_failing_calls_too() -> Checked {
+    let mut world = gathered(0, &[])?;
+    for _ in 0..3 {
+        world.ask(0, |it| it.cluster_call_failed(it.status().cluster.unwrap().epoch));
+        for _ in 0..20 {
+            world.run_ms(500)?;
+            assert!(world.shards().all(|shard| !operator::status::is_zero(&world, shard)));
+        }
+        assert!(operator::status::problem(&world, 1).contains("Shard 0 has just interrupted"));
+    }
+    world.run_ms(5_000)?;
+    assert!(world.shards().all(|shard| operator::status::is_zero(&world, shard)));
+    Ok(())
+}
+
 /// A failure before the first lock, which does not end the epoch.
 fn fail_exchange(world: &mut World, traffic: Traffic, bytes: usize) {
     let exchange = Exchange { shard: 1, traffic, bytes };

@@ -27,6 +27,8 @@ pub struct ClusterReport {
     pub problem: Option<String>,
     /// Present while the host's calls to other shards keep failing.
     pub failing_calls: Option<String>,
+    /// Present for a while after an epoch was interrupted although no leader had changed.
+    pub interruption: Option<String>,
     /// Each connected process that claims to belong to another shard and is not believed, or that
     /// does not believe this one. It does not affect the exit status.
     pub refusals: Vec<String>,

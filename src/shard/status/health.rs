@@ -106,7 +106,7 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
             status
                 .cluster
                 .iter()
-                .flat_map(|it| it.failing_calls.iter().chain(&it.problem))
+                .flat_map(|it| it.failing_calls.iter().chain(&it.problem).chain(&it.interruption))
                 .map(|it| format!("{it}.")),
         );
         problems.extend(status.check.and_then(|it| Checks::of(it).problem()));

@@ -83,6 +83,7 @@ mod tests {
                 waits_for,
                 problem: None,
                 failing_calls: None,
+                interruption: None,
             });
             let status =
                 Status { role_kind, watermark: Some(stalled), cluster, ..Status::default() };

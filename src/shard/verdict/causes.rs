@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{leader, printable, reached, Answer, Answers};
+use super::{leader, printable, reached, Answer, Answers, Problem};
 
 /// Sentences for the refusals between members, and for the host's calls that keep failing.
 pub fn causes(answers: &Answers<'_, impl Answer>) -> Vec<String> {
@@ -41,4 +41,12 @@ pub(super) fn before(advice: String, answers: &Answers<'_, impl Answer>) -> Stri
     let mut sentences = refusals(answers);
     sentences.push(advice);
     sentences.join(" ")
+}
+
+/// An interrupted epoch is only a symptom, so it is checked after everything else.
+pub(super) fn check_interruption(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
+    match reached(answers).find_map(|(_, answer)| answer.cluster.as_ref()?.interruption.as_ref()) {
+        Some(interruption) => Err(Problem::NotYet(format!("{}.", printable(interruption)))),
+        None => Ok(()),
+    }
 }

@@ -160,7 +160,7 @@ pub fn health(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
         }
         Some(_) if answers.iter().all(|(_, answer)| answer.as_deref().is_ok_and(is_well)) => {
             match with_rejected_tls_files(answers).join(", ").as_str() {
-                "" => return Ok(()),
+                "" => return causes::check_interruption(answers),
                 names => format!("The TLS files of {names} were rejected. Correct them."),
             }
         }

@@ -15,6 +15,7 @@ pub fn compose(status: &ClusterStatus, refusals: &[String]) -> ClusterReport {
         waits_for: status.waits_for,
         problem: status.problem.clone(),
         failing_calls: status.failing_calls.clone(),
+        interruption: status.interruption.clone(),
         refusals: refusals.to_vec(),
     }
 }

@@ -66,4 +66,6 @@ pub struct ClusterStatus {
     pub problem: Option<String>,
     /// Present while the host's calls to other shards keep failing.
     pub failing_calls: Option<String>,
+    /// Present for a while after an epoch was interrupted although no leader had changed.
+    pub interruption: Option<String>,
 }

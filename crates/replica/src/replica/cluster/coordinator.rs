@@ -1,6 +1,7 @@
 //! Takes the leader of one shard through an epoch: it opens, runs, releases and ends.
 
 use super::gathering;
+use super::interruptions::Interruptions;
 use super::links::ShardLinks;
 use super::opening::{self, has_listed_lineage, Obstacle};
 use super::reports::Reports;
@@ -81,8 +82,8 @@ struct Running {
 }
 
 /// A leader as it was when the epoch began. The epoch belongs to this incarnation.
-#[derive(Debug)]
-struct Partner {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Partner {
     name: String,
     incarnation: u32,
     term: u64,
@@ -115,6 +116,7 @@ pub struct Cluster {
     can_open_since: Option<Time>,
     /// The epoch of the last backup that another shard has cancelled.
     cancelled_backup: Option<u64>,
+    interruptions: Interruptions,
 }
 
 impl Cluster {
@@ -128,6 +130,7 @@ impl Cluster {
             is_end_requested: false,
             can_open_since: None,
             cancelled_backup: None,
+            interruptions: Interruptions::default(),
         }
     }
 
@@ -324,6 +327,7 @@ impl Cluster {
     /// Call this only once there is an own report.
     pub fn poll(&mut self, view: &View) -> Option<Action> {
         self.update_report(view);
+        self.interruptions.observe(&self.reports);
         let epoch = view.committed.cluster()?;
         let interruption = match self.stage {
             Stage::Opened(index) if view.applied >= index => self.reason_not_to_start(view),
@@ -332,6 +336,7 @@ impl Cluster {
         };
         let cut_off = || Some(format!("shard {} cannot be reached from here", view.cut_off_from?));
         if let Some(reason) = interruption.or_else(cut_off) {
+            self.interruptions.leader_interrupts();
             return Some(Action::Interrupt(reason));
         }
         let in_epoch = |(shard, report): (u16, Option<_>)| {
@@ -354,9 +359,11 @@ impl Cluster {
         let executors: Vec<_> = self.reports.all().map(executor).collect::<Option<_>>()?;
         let leaders = executors.iter().map(|it| it.leader.clone()).collect();
         let has_channels = executors.iter().map(|it| it.accepts_channels()).collect();
+        let partners: Vec<_> = executors.into_iter().map(Partner::of).collect();
+        self.interruptions.epoch_started(epoch.opening.epoch, &partners, view.now);
         self.stage = Stage::Running(Running {
             since: view.now,
-            leaders: executors.into_iter().map(Partner::of).collect(),
+            leaders: partners,
             watermark: (epoch.released, view.now),
             released: epoch.released,
             promised: 0,
@@ -547,7 +554,17 @@ impl Cluster {
         };
         let epoch = epoch.map_or(0, |it| it.opening.epoch);
         let (place, failing_calls) = (self.place.clone(), view.links.calls().problem(view.now));
-        ClusterStatus { place, state, epoch, watermark, waits_for, problem, failing_calls }
+        let interruption = self.interruptions.problem(view.now);
+        ClusterStatus {
+            place,
+            state,
+            epoch,
+            watermark,
+            waits_for,
+            problem,
+            failing_calls,
+            interruption,
+        }
     }
 }
 

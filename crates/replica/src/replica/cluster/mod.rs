@@ -10,6 +10,7 @@
 //! - `gathering.rs`: the region in which all leaders should be
 //! - `links.rs`: the links of this voter to those of the other shards
 //! - `calls.rs`: whether the host's calls keep failing
+//! - `interruptions.rs`: whether a host has just ended an epoch that no leader's failure explains
 //! - `relocation.rs`: where leadership moves if two leaders have no link
 //!
 //! The state in the Raft log is in `types/log_start/timestamps.rs`.
@@ -17,6 +18,7 @@
 mod calls;
 mod coordinator;
 mod gathering;
+mod interruptions;
 mod links;
 mod opening;
 mod relocation;

@@ -204,6 +204,7 @@ impl Replica {
             watermark: epoch.released,
             waits_for: Some(epoch.place.shard),
             failing_calls: None,
+            interruption: None,
             problem: Some(format!(
                 "This replica cannot lead, because its data belongs to {}, but {configured}; \
                  restart it with the right cluster file",
