@@ -179,3 +179,8 @@ pub struct Membership {
     /// The table, for [`MemberTable::from_text`](crate::shard::MemberTable::from_text).
     pub table: String,
 }
+
+/// Replaces control characters, because names come from files and a terminal must not obey them.
+pub fn printable(text: &str) -> String {
+    text.chars().map(|letter| if letter.is_control() { '\u{fffd}' } else { letter }).collect()
+}

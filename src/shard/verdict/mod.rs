@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Deref;
 
+pub use super::report::printable;
 use super::report::{Completeness, DatabaseState, MixedDurability, Report, Role};
 pub use causes::causes;
 pub use disks::{faulty_disks, slow_disks};
@@ -277,9 +278,4 @@ pub fn accepts(answers: &Answers<'_, impl Answer>) -> bool {
 /// A value as [`printable`] text.
 pub fn word(value: impl Display) -> String {
     printable(&value.to_string())
-}
-
-/// Replaces control characters, because names come from files and a terminal must not obey them.
-pub fn printable(text: &str) -> String {
-    text.chars().map(|letter| if letter.is_control() { '\u{fffd}' } else { letter }).collect()
 }

@@ -6,7 +6,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use crate::ids::Time;
-use crate::shard::verdict::printable;
+use crate::shard::report::printable;
 use crate::types::rate_limiter::{RateLimiter, Reminders};
 
 /// Each cause has its own limit, so that a scanner does not hide an operator's mistake. A client

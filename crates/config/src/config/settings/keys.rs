@@ -134,7 +134,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "submit_wait_ms",
         default: "30000",
-        about: "How long a submission waits for space in a full queue before its log is refused.",
+        about: "How long a submission waits for space in a full queue before its log is refused. For a Mako-like host, \
+                the time on [full disks](recovery.md#a-full-disk) does not count.",
         kind: Kind::Time { min: 0, max: HOUR_MS, field: |settings| &mut settings.submit_wait_ms },
     },
     Key {
@@ -215,7 +216,7 @@ pub const KEYS: &[Key] = &[
         name: "log_disk_bytes",
         default: "4 GiB",
         about: "How much the Raft log on disk grows between [checkpoints](snapshots.md#compaction). It can occupy three \
-                times this much, or more with a larger snapshot.",
+                times this much, or more with a larger snapshot. A small disk shortens the distance.",
         kind: Kind::Size { min: MIB, max: TIB, field: |settings| &mut settings.log_disk_bytes },
     },
     Key {

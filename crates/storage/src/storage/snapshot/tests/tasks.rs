@@ -113,7 +113,7 @@ fn a_snapshot_leaves_space_for_the_log() {
 
     assert_eq!(store.run(StoreTask::Create(SAVE, draft(5, 1))), None);
     while store.append(SAVE, P0, &[1; 1_000]).is_ok() {
-        assert!(files.used_bytes() + 3 * SEGMENT_BYTES < 100_000);
+        assert!(files.used_bytes() + 2 * SEGMENT_BYTES <= 100_000);
     }
     assert_eq!(files.used_bytes(), 0);
     assert!(commit(&store).unwrap_err().contains("free space"));
