@@ -48,6 +48,8 @@ pub struct Budget {
     space: Option<Space>,
     /// What the next snapshot has yet to write. `None` if the log is never compacted.
     snapshot_bytes: Option<u64>,
+    /// The free space before the current draft began.
+    free_before_draft: u64,
     is_save_waiting: bool,
     /// The id and the size of each write with entries that `space` does not reflect yet.
     unwritten: VecDeque<(u64, u64)>,
@@ -73,8 +75,14 @@ impl Budget {
     /// `sizes` are those of the stored snapshot and of the draft, if the log is compacted.
     /// `is_save_waiting`: some replica has been asked to save, and could not begin yet.
     pub fn set_snapshots(&mut self, sizes: Option<(u64, u64)>, is_save_waiting: bool) {
+        let free_bytes = self.space.map_or(0, |space| space.free_bytes);
+        if sizes.is_none_or(|(_, draft)| draft == 0) {
+            self.free_before_draft = free_bytes;
+        }
+        // The measurement of the free space lags behind the draft, whose bytes must not count twice.
+        let measured = self.free_before_draft.saturating_sub(free_bytes);
         let left = |(stored, draft): (u64, u64)| {
-            stored.saturating_add(stored / GROWTH_DIVISOR).saturating_sub(draft)
+            stored.saturating_add(stored / GROWTH_DIVISOR).saturating_sub(draft.min(measured))
         };
         (self.snapshot_bytes, self.is_save_waiting) = (sizes.map(left), is_save_waiting);
     }

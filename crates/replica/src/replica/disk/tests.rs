@@ -35,10 +35,15 @@ fn ordinary_logs_leave_space_for_the_next_snapshot_and_for_what_its_save_waits_f
 
 #[test]
 fn a_draft_takes_the_space_that_was_reserved_for_it() {
-    let mut budget = budget(13, Some(8));
-    assert!(budget.is_short());
-    budget.set_snapshots(Some((8 * SEGMENT, 6 * SEGMENT)), false);
-    assert!(!budget.is_short());
+    let mut budget = budget(19, Some(8));
+    let slack = budget.slack().unwrap().bytes;
+    let sizes = Some((8 * SEGMENT, 6 * SEGMENT));
+    budget.set_snapshots(sizes, false);
+    assert_eq!(budget.slack().unwrap().bytes, slack, "the measurement does not show the draft yet");
+    let free_bytes = 13 * SEGMENT;
+    budget.set_space(Some(Space { free_bytes, segment_bytes: SEGMENT, ..Space::default() }));
+    budget.set_snapshots(sizes, false);
+    assert_eq!(budget.slack().unwrap().bytes, slack);
 }
 
 #[test]
