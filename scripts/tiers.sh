@@ -46,6 +46,7 @@ smoke_tests='
   surface.shard_class shard_class
   kv_server.(redis_cli_|redis_py_continues_|replies_agree_|nothing_is_served_|nothing_is_executed_after_a_redirect) kv_server
   kv_server.the_data_of_ kv_server
+  kv_server.(a_database_that_outgrows_|a_leader_with_a_frozen_disk_) kv_server
   mako_kv_server.(redis_cli_|nothing_is_executed_after_a_redirect) mako_kv_server
   examples.three_replicas_and_one_is_killed_c$ example_c
   cluster.(steady|mako_model|kill_the_leader_under_load|learner|bad_input|bad_files)$ node own_names

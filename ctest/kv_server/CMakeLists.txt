@@ -86,5 +86,8 @@ foreach(test_file IN LISTS test_files)
   endforeach()
 endforeach()
 set_tests_properties(kv_server.histories_are_linearizable_through_100_faults PROPERTIES TIMEOUT 900 COST 100)
+foreach(disk each_disk a_shared_disk)
+  set_tests_properties(kv_server.twenty_times_the_size_of_${disk}_is_written PROPERTIES TIMEOUT 600 COST 90)
+endforeach()
 # Six replicas under load keep two processors busy.
 set_tests_properties(mako_kv_server.multi_is_strictly_serializable_through_4_faults PROPERTIES PROCESSORS 2)

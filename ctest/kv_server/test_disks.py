@@ -4,7 +4,7 @@ import os
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 
 import pytest
 from fixture.disks import MIB, Disk
@@ -26,6 +26,8 @@ def on_disks(directory, new_shard):
             for disk in disks:
                 stack.enter_context(closing(disk))
             shard = new_shard(start=False, election_ms=None, busy_poll_us=None, **settings)
+            # The replicas must end before their disks do.
+            stack.enter_context(closing(shard))
             for position, replica in enumerate(shard.replicas):
                 replica.disk = disks[position % count]
                 replica.data = replica.disk.path / replica.name
@@ -86,11 +88,15 @@ def outgrow_the_disks(shard, stall_seconds):
     first_term, rounds = term(leader), 40
 
     def insert():
-        with closing(leader.connect()) as client:
-            client.socket.settimeout(None)
-            for number in range(rounds):
-                requests = [["SET", f"{number}-{it}", VALUE] for it in range(64)]
-                assert client.pipeline(*requests) == ["OK"] * 64
+        number = 0
+        while number < rounds:
+            # The server drops a client that has waited for five seconds during the pause for a save.
+            with closing(leader.connect()) as client, suppress(ConnectionError):
+                client.socket.settimeout(None)
+                while number < rounds:
+                    requests = [["SET", f"{number}-{it}", VALUE] for it in range(64)]
+                    assert client.pipeline(*requests) == ["OK"] * 64
+                    number += 1
 
     def has_warned():
         return any("the disk is short of space" in it.log.read_text() for it in shard.replicas)
@@ -163,7 +169,7 @@ def test_an_idle_follower_with_a_frozen_disk_does_not_count(on_disks):
 
 
 def test_a_leader_with_a_slow_disk_hands_over(new_shard, directory, program):
-    shard = new_shard(start=False, preferred_leader="p0")
+    shard = new_shard(start=False, preferred_leader="s0p0")
     for replica in shard.replicas:
         trigger = f"MAKO_RAFT_TEST_SLOW_SYNC={directory / replica.name}.slow"
         replica.command[:0] = ["env", f"LD_PRELOAD={program('KV_FAILING_SYNC')}", trigger]

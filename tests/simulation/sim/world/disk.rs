@@ -522,11 +522,22 @@ impl Disk {
             let _ = log.append(&batch);
         }
         if power_fails && !self.os {
-            self.files.crash(random.number());
+            self.lose_unsynced(random);
         } else {
             // It was meant for the process that has ended, and would strike the next start instead.
             self.files.cancel_failing_write();
             self.files.kill_process();
+        }
+    }
+
+    /// A file system does not give out the space of a file whose removal a crash could undo. The
+    /// simulated one does, so it grows by what comes back.
+    fn lose_unsynced(&mut self, random: &mut Random) {
+        let used_bytes = self.files.used_bytes();
+        self.files.crash(random.number());
+        if let Some(capacity) = &mut self.capacity_bytes {
+            *capacity += self.files.used_bytes().saturating_sub(used_bytes);
+            self.files.set_capacity(self.capacity_bytes);
         }
     }
 
@@ -537,7 +548,7 @@ impl Disk {
 
     /// The power of the machine fails while the process doesn't run. With `os` that may take all that it had written.
     pub fn cut_power(&mut self, random: &mut Random) {
-        self.files.crash(random.number());
+        self.lose_unsynced(random);
         if self.os {
             self.safe = Safe::default();
             self.snapshot = None;
