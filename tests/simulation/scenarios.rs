@@ -143,6 +143,7 @@ scenarios! {
     s100_an_interrupted_transfer_resumes
     s101_the_operator_adopts_the_last_database
     s102_a_former_leader_reloads_unless_it_was_paused
+    s103_a_learner_that_shuts_down_is_not_promoted
 }
 
 /// Tests start in alphabetical order, so these do not keep one core busy alone at the end.

@@ -319,6 +319,7 @@ fn wait(world: &mut World, who: MachineId, condition: &[&str]) -> Result<(), Str
     let holds: Box<dyn Fn(&Process) -> bool> = match *condition {
         ["leads"] => Box::new(Process::is_announced),
         ["votes"] => Box::new(Process::has_seat),
+        ["is", "admitted"] => Box::new(|it| it.lineage.is_some()),
         ["hands", "over"] => Box::new(|it| it.gate() == Gate::Hold),
         ["accepts", "a", "lineage"] => Box::new(|it| it.seen.has_accepted_lineage),
         ["has", slots, "logs"] => {

@@ -37,7 +37,15 @@ pub fn may_exit(world: &World, id: LifeId) -> bool {
     let keeps_vote = world.cx.plan.is_durable()
         && world.machines[life.machine].disk().member().is_some()
         && blank_voters(world, life.shard, None).len() <= world.voters(life.shard).len() / 2;
-    keeps_vote || may_crash(world, id)
+    // A leader does not promote a learner that it knows to be leaving.
+    let stays_learner = latest_leader(world, life.shard).is_some_and(|(_, status)| {
+        let mut voters = status.assessment.iter().flat_map(|it| &it.voters);
+        !status.changing_members
+            && !status.voters.contains(&life.me)
+            && voters
+                .any(|it| it.process == life.me && it.shortfall == Some(Shortfall::ShuttingDown))
+    });
+    keeps_vote || stays_learner || may_crash(world, id)
 }
 
 /// Whether everything that the process remembers may be lost.

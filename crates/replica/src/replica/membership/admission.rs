@@ -156,7 +156,9 @@ impl Admission {
         node.log().conf_state().learners.iter().filter_map(move |&raw| {
             let member = node.members().get(raw)?;
             let peer = view.peers.get(member.process)?;
-            let is_connected = peer.member_in(node.lineage().id) == Some(member.id);
+            // One that is shutting down would take its vote with it.
+            let is_connected =
+                peer.member_in(node.lineage().id) == Some(member.id) && !peer.is_leaving();
             // Until a new member has answered, raft-rs assumes that it has everything.
             let has_answered = node.progress(member.id)?.matched > 0 && !node.has_outrun(member.id);
             let is_voter = view.config.voters.contains(&member.process)
