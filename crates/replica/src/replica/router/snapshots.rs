@@ -253,6 +253,7 @@ impl Replica {
                 .filter(|_| self.config.levels.know(Level::LIGHT_CHECKPOINTS))
                 .filter(|_| !self.judgement.is_damaged()),
             is_short_of_space: self.space_wait().is_some(),
+            is_space_overdue: self.judgement.is_space_overdue(),
             will_drop_entries: self.will_drop_entries(),
         }
     }

@@ -259,7 +259,9 @@ impl Compactor {
         ];
         let covered =
             findings.into_iter().flatten().map(|it| LogIndex(it.0 - 1)).fold(covered, Ord::min);
-        policy.retained(view).desired.map_or(covered, |retained| retained.min(covered))
+        let retained = policy.retained(view);
+        let retained = if self.is_nearly_full() { retained.required } else { retained.desired };
+        retained.map_or(covered, |retained| retained.min(covered))
     }
 
     /// The latest checkpoint after `entries_after` up to which `is_unneeded` allows compaction.

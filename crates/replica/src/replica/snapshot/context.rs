@@ -98,6 +98,8 @@ pub struct View {
     pub checkpoint_progress: Option<u64>,
     /// The replica takes no logs until it has compacted, or until its followers have.
     pub is_short_of_space: bool,
+    /// Its own shortage has outlasted a routine compaction, so no peer should keep entries for it.
+    pub is_space_overdue: bool,
     /// The log in memory is about to lose entries, so a replica may soon need a snapshot.
     pub will_drop_entries: bool,
 }

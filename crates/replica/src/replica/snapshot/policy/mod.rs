@@ -122,7 +122,9 @@ impl Policy<'_> {
             leeway: self.leeway(view),
             entries_after: gap_after.into_iter().fold(view.entries_after, Ord::min),
             need: self.need(view),
-            pin: needed_after.filter(|&index| index < view.entries_after && !view.is_stuck),
+            pin: needed_after.filter(|&index| {
+                index < view.entries_after && !view.is_stuck && !view.is_space_overdue
+            }),
             backlog_after: view.cursor,
             replay: self.replay_advert(view),
             adopted: None,
