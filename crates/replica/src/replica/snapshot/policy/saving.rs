@@ -93,7 +93,8 @@ impl Policy<'_> {
         let is_failing = |its: &Advert| {
             its.has_failed_save && (is_needed || its.database == DatabaseState::Clean)
         };
-        let adverts = self.sources.all().chain([(view.me, &own)]);
+        let can_repeat = self.database.save_ability(view.has_undecided_logs) != SaveAbility::Unable;
+        let adverts = self.sources.all().chain(can_repeat.then_some((view.me, &own)));
         adverts.filter(|(_, its)| is_failing(its)).map(|(process, _)| process).collect()
     }
 
