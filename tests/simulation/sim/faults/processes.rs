@@ -75,9 +75,14 @@ pub fn start_twin(world: &mut World, machine: MachineId) -> Struck {
 
 /// The operator stops one of the two, once the shard can do without it. Returns whether one is gone.
 fn end_a_twin(world: &mut World, machine: MachineId) -> bool {
+    // The shard may have raised its level or its format since the upgrade, which forbids a rollback.
+    let is_upgrade =
+        |[older, newer]: [LifeId; 2]| world.lives[older].software != world.lives[newer].software;
     match (world.machines[machine].twin, world.machines[machine].process) {
         (Some(older), _) if may_lose(world, older) => world.end(older, "the older twin is stopped"),
-        (Some(_), Some(newer)) if may_lose(world, newer) => end_newer_twin(world, machine),
+        (Some(older), Some(newer)) if may_lose(world, newer) && !is_upgrade([older, newer]) => {
+            end_newer_twin(world, machine)
+        }
         (older, _) => return older.is_none(),
     }
     true

@@ -102,7 +102,9 @@ fn a_slow_backup_gives_way_to_the_raft_log_and_to_snapshots(plan: Plan) {
     let options = format!("backup -f shard.yml -o {}/backup", shard[leader].data_dir().display());
     bank.disk(0, leader).fill();
     assert!(shard.tool(leader, &options, 1).contains("must stay free"));
-    assert_eq!(shard.leader(), leader);
+    // It may have passed leadership on while its disk was full, but it has never stopped.
+    bank.disk(0, leader).free();
+    bank.await_health();
 }
 
 fn the_part_of_a_cluster_waits_while_there_is_space(plan: Plan) {
