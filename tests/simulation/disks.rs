@@ -73,6 +73,17 @@ fn small_disks_do_not_keep_the_log_for_a_follower_that_is_frozen() -> Checked {
     world.expect("it has been rebuilt", |it| verdict::is_zero(it, 0))
 }
 
+#[test]
+fn small_disks_do_not_keep_the_log_for_a_rebuild_that_has_no_space() -> Checked {
+    for free_segments in [3, 5, 7, 9, 11, 13] {
+        let mut world = deployed(busy_bank(0))?;
+        limit_space(&mut world, &[0, 1], Some(32));
+        limit_space(&mut world, &[2], Some(free_segments));
+        assert!(seconds_served(&mut world, 30)? >= 28, "{free_segments} segments");
+    }
+    Ok(())
+}
+
 /// Saves work only after the disks have filled, so no further log helps to compact.
 #[test]
 fn full_disks_are_compacted_without_further_logs() -> Checked {

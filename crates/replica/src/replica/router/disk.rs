@@ -47,12 +47,15 @@ impl Replica {
         if self.judgement.state() == DiskState::ShortOfSpace {
             return Some(WaitsFor::Disk);
         }
-        let is_short =
-            |its: Option<DiskReport>| its.is_some_and(|it| it.state == DiskState::ShortOfSpace);
-        let short = self.voter_disks().filter(|&(_, its)| is_short(its)).count();
+        let short = self.voter_disks().filter(|&(it, _)| self.is_peer_short_of_space(it)).count();
         let lacks_majority =
             || 1 + self.voter_disks().count() - short < majority_of(self.config.voters.len());
         (short > 0 && self.leads() && lacks_majority()).then_some(WaitsFor::NeededMember)
+    }
+
+    pub(super) fn is_peer_short_of_space(&self, process: ProcessId) -> bool {
+        let report = self.peers.get(process).and_then(|peer| peer.disk);
+        report.is_some_and(|it| it.state == DiskState::ShortOfSpace)
     }
 
     fn voter_disks(&self) -> impl Iterator<Item = (ProcessId, Option<DiskReport>)> + '_ {
@@ -66,7 +69,9 @@ impl Replica {
         let (save, fetch) = (policy.saver.advert(), policy.receiver.advert());
         let draft_bytes = save.map(|it| it.bytes).or(fetch.map(|it| it.bytes));
         let is_waiting = |save: Option<SaveProgress>| save.is_some_and(|it| it.index.is_none());
-        let is_save_waiting = is_waiting(save) || policy.sources.any(|its| is_waiting(its.saving));
+        // No further log helps the save of a follower that cannot reach its entry.
+        let is_save_waiting =
+            is_waiting(save) || policy.sources.reliable().any(|(_, its)| is_waiting(its.saving));
         let sizes = (self.compactor.is_enabled(policy))
             .then(|| (policy.catalog.bytes(), draft_bytes.unwrap_or(0)));
         self.budget.set_snapshots(sizes, is_save_waiting);

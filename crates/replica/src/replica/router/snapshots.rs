@@ -390,7 +390,9 @@ impl Replica {
         self.raise_levels();
         let stalled = self.followers().map(|followers| {
             let laggards = followers.lacking(self.dispatcher.head().applied());
-            laggards.iter().filter(|it| it.has_stopped).map(|it| it.process).collect()
+            let is_stalled =
+                |it: &&Laggard| it.has_stopped || self.is_peer_short_of_space(it.process);
+            laggards.iter().filter(is_stalled).map(|it| it.process).collect()
         });
         self.snapshots.set_stalled_peers(&self.host, stalled);
         self.with_snapshots(|snapshots, _, view| snapshots.set_peers(&current, level2, view));

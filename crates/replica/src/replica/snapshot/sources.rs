@@ -122,7 +122,7 @@ impl Sources {
     }
 
     /// Sets the followers that lack applied entries and have stopped acknowledging, for example
-    /// because of a hung disk or a one-way link. Only the leader can tell.
+    /// because of a hung or full disk or a one-way link. Only the leader can tell.
     pub fn set_stalled(&mut self, peers: Vec<ProcessId>) {
         self.stalled = peers;
     }
