@@ -84,6 +84,20 @@ fn small_disks_do_not_keep_the_log_for_a_rebuild_that_has_no_space() -> Checked 
     Ok(())
 }
 
+/// The hung follower may have been chosen to save, and is replaced only after a while.
+#[test]
+fn small_disks_outlast_a_follower_whose_disk_hangs() -> Checked {
+    for (seed, hung) in [(0, 1), (0, 2), (3, 1)] {
+        let mut world = deployed(busy_bank(seed))?;
+        limit_space(&mut world, &[0, 1, 2], Some(32));
+        world.run_ms(300 * seed)?;
+        world.machines[hung].defects.is_disk_hung = true;
+        world.run_ms(27_000)?;
+        assert_eq!(seconds_served(&mut world, 10)?, 10, "seed {seed}, p{hung}");
+    }
+    Ok(())
+}
+
 /// Saves work only after the disks have filled, so no further log helps to compact.
 #[test]
 fn full_disks_are_compacted_without_further_logs() -> Checked {

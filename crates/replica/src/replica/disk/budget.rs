@@ -14,6 +14,7 @@ use std::collections::VecDeque;
 
 use raft::eraftpb::{Entry, EntryType};
 
+use crate::ids::ProcessId;
 use crate::storage::memory::cost;
 use crate::types::disk::Space;
 use crate::types::durable::Write;
@@ -50,7 +51,10 @@ pub struct Budget {
     snapshot_bytes: Option<u64>,
     /// The free space before the current draft began.
     free_before_draft: u64,
-    is_save_waiting: bool,
+    /// The replicas that have been asked to save, and could not begin yet.
+    waiting_savers: Vec<ProcessId>,
+    /// The part of the allowance that is kept for another attempt.
+    withheld_bytes: u64,
     /// The id and the size of each write with entries that `space` does not reflect yet.
     unwritten: VecDeque<(u64, u64)>,
     unwritten_bytes: u64,
@@ -73,8 +77,7 @@ impl Budget {
     }
 
     /// `sizes` are those of the stored snapshot and of the draft, if the log is compacted.
-    /// `is_save_waiting`: some replica has been asked to save, and could not begin yet.
-    pub fn set_snapshots(&mut self, sizes: Option<(u64, u64)>, is_save_waiting: bool) {
+    pub fn set_snapshots(&mut self, sizes: Option<(u64, u64)>) {
         let free_bytes = self.space.map_or(0, |space| space.free_bytes);
         if sizes.is_none_or(|(_, draft)| draft == 0) {
             self.free_before_draft = free_bytes;
@@ -84,7 +87,19 @@ impl Budget {
         let left = |(stored, draft): (u64, u64)| {
             stored.saturating_add(stored / GROWTH_DIVISOR).saturating_sub(draft.min(measured))
         };
-        (self.snapshot_bytes, self.is_save_waiting) = (sizes.map(left), is_save_waiting);
+        self.snapshot_bytes = sizes.map(left);
+    }
+
+    /// Each attempt to save may use half of what is left of the allowance. Its replica may hang, and
+    /// the next attempt needs further logs too.
+    pub fn set_waiting_savers(&mut self, savers: Vec<ProcessId>) {
+        let is_new = savers.iter().any(|it| !self.waiting_savers.contains(it));
+        if let Some(space) = self.space.as_ref().filter(|_| is_new) {
+            let left = (space.free_bytes + space.allocated_bytes)
+                .saturating_sub(self.reserve_for(space, Purpose::Save) + self.unwritten_bytes);
+            self.withheld_bytes = left.min(ALLOWANCE_SEGMENTS * space.segment_bytes) / 2;
+        }
+        self.waiting_savers = savers;
     }
 
     pub fn write_issued(&mut self, write: &Write) {
@@ -115,11 +130,13 @@ impl Budget {
     /// The bytes of logs that may be appended now.
     pub fn writable_bytes(&self, purpose: Purpose) -> u64 {
         let Some(space) = &self.space else { return u64::MAX };
-        let purpose = match purpose {
-            Purpose::Ordinary if self.is_save_waiting => Purpose::Save,
-            purpose => purpose,
+        let reserve = match purpose {
+            Purpose::Ordinary if !self.waiting_savers.is_empty() => {
+                self.reserve_for(space, Purpose::Save) + self.withheld_bytes
+            }
+            purpose => self.reserve_for(space, purpose),
         };
-        self.writable_above(space, self.reserve_for(space, purpose))
+        self.writable_above(space, reserve)
     }
 
     /// Removes the entries of an append from the first one that does not fit. Those that the leader
@@ -128,7 +145,11 @@ impl Budget {
         let Some(space) = &self.space else { return };
         let [ordinary, save] =
             [Purpose::Ordinary, Purpose::Save].map(|it| self.reserve_for(space, it));
-        let reserve = if self.is_save_waiting { save } else { save.midpoint(ordinary) };
+        let reserve = if self.waiting_savers.is_empty() {
+            save.midpoint(ordinary)
+        } else {
+            save + self.withheld_bytes
+        };
         let (writable, mut bytes) = (self.writable_above(space, reserve), 0);
         let fits = |entry: &&Entry| {
             let fits = bytes < writable || is_control(entry);

@@ -12,7 +12,7 @@ fn budget(free_segments: u64, snapshot_segments: Option<u64>) -> Budget {
     let mut budget = Budget::default();
     let free_bytes = free_segments * SEGMENT;
     budget.set_space(Some(Space { free_bytes, segment_bytes: SEGMENT, ..Space::default() }));
-    budget.set_snapshots(snapshot_segments.map(|it| (it * SEGMENT, 0)), false);
+    budget.set_snapshots(snapshot_segments.map(|it| (it * SEGMENT, 0)));
     budget
 }
 
@@ -38,12 +38,25 @@ fn a_draft_takes_the_space_that_was_reserved_for_it() {
     let mut budget = budget(19, Some(8));
     let slack = budget.slack().unwrap().bytes;
     let sizes = Some((8 * SEGMENT, 6 * SEGMENT));
-    budget.set_snapshots(sizes, false);
+    budget.set_snapshots(sizes);
     assert_eq!(budget.slack().unwrap().bytes, slack, "the measurement does not show the draft yet");
     let free_bytes = 13 * SEGMENT;
     budget.set_space(Some(Space { free_bytes, segment_bytes: SEGMENT, ..Space::default() }));
-    budget.set_snapshots(sizes, false);
+    budget.set_snapshots(sizes);
     assert_eq!(budget.slack().unwrap().bytes, slack);
+}
+
+#[test]
+fn each_attempt_to_save_leaves_half_of_the_allowance_to_the_next() {
+    let mut budget = budget(18, Some(8));
+    budget.set_waiting_savers(vec![ProcessId(1)]);
+    assert!(budget.writable_bytes(Purpose::Ordinary) > 0);
+    let free_bytes = 16 * SEGMENT;
+    budget.set_space(Some(Space { free_bytes, segment_bytes: SEGMENT, ..Space::default() }));
+    budget.set_waiting_savers(vec![ProcessId(1)]);
+    assert_eq!(budget.writable_bytes(Purpose::Ordinary), 0);
+    budget.set_waiting_savers(vec![ProcessId(1), ProcessId(2)]);
+    assert!(budget.writable_bytes(Purpose::Ordinary) > 0);
 }
 
 #[test]

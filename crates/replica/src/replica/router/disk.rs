@@ -70,11 +70,13 @@ impl Replica {
         let draft_bytes = save.map(|it| it.bytes).or(fetch.map(|it| it.bytes));
         let is_waiting = |save: Option<SaveProgress>| save.is_some_and(|it| it.index.is_none());
         // No further log helps the save of a follower that cannot reach its entry.
-        let is_save_waiting =
-            is_waiting(save) || policy.sources.reliable().any(|(_, its)| is_waiting(its.saving));
+        let savers = policy.sources.reliable().map(|(process, its)| (process, its.saving));
+        let savers = savers.chain([(self.config.me, save)]).filter(|&(_, its)| is_waiting(its));
+        let savers = savers.map(|(process, _)| process).collect();
         let sizes = (self.compactor.is_enabled(policy))
             .then(|| (policy.catalog.bytes(), draft_bytes.unwrap_or(0)));
-        self.budget.set_snapshots(sizes, is_save_waiting);
+        self.budget.set_snapshots(sizes);
+        self.budget.set_waiting_savers(savers);
         self.compactor.set_slack(self.budget.slack());
         let before = self.judgement.state();
         let message = self.judgement.tick(&Observation {
