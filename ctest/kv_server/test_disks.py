@@ -199,6 +199,8 @@ def test_damage_counts_as_soon_as_a_reader_meets_it(new_shard, directory, reader
         wiped.wipe()
         wiped.start()
         wait_for("the read", lambda: disk_state(damaged) == "damaged")
+        # It hands over to the replica that can read those entries.
+        assert shard.leader(other_than=damaged) is other
     else:
         shard.command("backup", "-P", damaged.name, "-o", directory / "backup", status=1)
     assert f"{damaged.name} has a damaged disk" in shard.command("status", status=3)
