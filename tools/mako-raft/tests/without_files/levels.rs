@@ -50,13 +50,18 @@ fn a_level_max_below_the_committed_level_fails_the_start() {
         Shard::start(builder.build().unwrap(), Arc::new(IgnoresLogs))
     };
     // Only an entry records the first level, and the Raft log is compacted at the second.
-    for (level, logs) in [(1, 1), (11, 24)] {
+    for (level, bytes) in [(1, 1), (11, 128 << 10)] {
         let shard = start(11).unwrap();
-        for _ in 0..logs {
-            eventually(|| shard.submit(0, &vec![7; 128 << 10])?.wait_timeout(SOON));
+        let write = || eventually(|| shard.submit(0, &vec![7; bytes])?.wait_timeout(SOON));
+        for _ in 0..24 {
+            write();
         }
-        let current = || shard.report().replica.and_then(|replica| replica.level);
-        eventually(|| (current() == Some(level)).then_some(()).ok_or_else(current));
+        // The level rises on a tick that finds a checkpoint near, and quick writes can pass between two.
+        eventually(|| {
+            write();
+            let current = shard.report().replica.and_then(|replica| replica.level);
+            (current == Some(level)).then_some(()).ok_or(current)
+        });
         shut_down([&shard]);
         drop(shard);
 
