@@ -321,8 +321,8 @@ pub enum WaitsFor {
     Replay,
     /// Leading, until leadership is handed over: submitters are held.
     HandOver,
-    /// Its disk stands still, and a majority has on theirs what it lacks, or nobody leads and it can't campaign. Or that
-    /// disk is short of space.
+    /// Its disk is short of space or has stalled. A stall counts if a majority has stored the entries that this replica
+    /// lacks, or if there is no leader and this replica cannot campaign.
     Disk,
     /// Its callbacks are behind the committed logs.
     Callbacks,

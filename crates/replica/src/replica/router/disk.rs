@@ -36,7 +36,7 @@ impl Replica {
         }
     }
 
-    /// Whether `raft.submit_wait_ms` stands still. A refusal would make the database of a host that
+    /// Whether `raft.submit_wait_ms` is suspended. A refusal would make the database of a host that
     /// executes first diverge, whereas its logs commit as soon as there is space.
     pub fn suspends_submit_timeout(&self) -> bool {
         self.host.database().executes_first() && self.leads() && self.space_wait().is_some()
