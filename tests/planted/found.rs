@@ -118,6 +118,11 @@ fn a_leader_that_saves_at_its_own_watermark_is_found() {
 }
 
 #[test]
+fn a_pause_that_times_out_while_its_queues_drain_is_found() {
+    find(Bug::ClusterPauseIgnoresQueues, 0..1, cluster::transfer_behind_long_queues);
+}
+
+#[test]
 fn a_restarted_member_that_is_asked_from_the_logs_start_is_found() {
     find(Bug::AskFromTheStart, 0..4, regressions::restart_under_a_new_leader);
 }

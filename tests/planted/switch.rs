@@ -73,6 +73,7 @@ bugs! {
     ContinueOpenEpoch,
     HandOverAfterOpening,
     SaveAtOwnWatermark,
+    ClusterPauseIgnoresQueues,
     // The order of a turn is broken.
     RefusalAfterLogs,
     PauseBeforeLogs,

@@ -424,8 +424,7 @@ impl Replica {
     /// Takes accepted logs, in the order of their partition. If the gate has closed, they are lost.
     pub fn submit(&mut self, chunk: Chunk) {
         self.clock.logs_submitted();
-        // In a cluster, the other shards wait for a pause, so a slow shard must not prolong it.
-        if !chunk.is_promise() && self.cluster.is_none() {
+        if !chunk.is_promise() {
             self.host.extend_pause(self.clock.moment());
         }
         self.accept(chunk);
