@@ -250,6 +250,10 @@ impl<'a> Peer<'a> {
         if status == 405 {
             return Err(Failure::Unauthorised(format!("{}: {NOT_AN_OPERATOR}", self.address)));
         }
+        if status == 403 {
+            let reason = printable(body.trim_end());
+            return Err(Failure::Unauthorised(format!("{}: {reason:.200}", self.address)));
+        }
         Ok(Answer { status, body: body.to_owned() })
     }
 

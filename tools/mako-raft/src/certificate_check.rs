@@ -23,6 +23,10 @@ pub fn run(configuration: &Configuration, only: Option<&Process>) -> Result<Stri
     if !configuration.settings.operators.is_empty() {
         let _ = writeln!(text, "operators: {}", configuration.settings.operators.join(", "));
     }
+    if !configuration.settings.backup_operators.is_empty() {
+        let names = configuration.settings.backup_operators.join(", ");
+        let _ = writeln!(text, "operators for backups only: {names}");
+    }
     let processes = only.map_or(&configuration.topology.processes[..], std::slice::from_ref);
     let files = |process: &Process| certificates::files(configuration, &process.name);
     let all: Vec<(&Process, TlsFiles)> =

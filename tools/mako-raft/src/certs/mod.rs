@@ -170,7 +170,7 @@ fn issue(replicas: &Replicas, directory: &Path, days: u32) -> Result<String, Unf
     }
     let pair = Pair::new(directory, CLIENT_CERTIFICATE);
     wanted.push(Wanted { pair, parameters: client(days), subject: None });
-    let listed = replicas.configuration.settings.operators.iter().map(String::as_str);
+    let listed = replicas.configuration.settings.all_operators().map(String::as_str);
     for name in listed.chain(operator::name()).collect::<BTreeSet<_>>() {
         let stem = operator::file_stem(name);
         if replicas.process(&stem).is_ok() {

@@ -38,7 +38,7 @@ pub(super) enum Kind {
     File { field: fn(&mut Settings) -> &mut Option<PathBuf> },
     TlsMode,
     StatusTls,
-    Operators,
+    Operators(fn(&mut Settings) -> &mut Vec<String>),
     Switch { field: fn(&mut Settings) -> &mut bool },
     Listen,
     StatusListen,
@@ -236,7 +236,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "pause_timeout_ms",
         default: "5000",
-        about: "How long a pause of the host may take before the leadership transfer or the save is cancelled. With a watermark, this includes the commit of its last transactions. Outside a cluster, it restarts while queued logs drain, for up to 20 s.",
+        about: "How long a pause of the host may take before the leadership transfer or the save is cancelled. With a watermark, this includes the commit of its last transactions. It restarts while queued logs drain, for up to 20 s.",
         kind: Kind::Time { min: 1, max: HOUR_MS, field: |settings| &mut settings.pause_timeout_ms },
     },
     Key {
@@ -365,7 +365,14 @@ pub const KEYS: &[Key] = &[
         default: "",
         about: "The operators who may give [commands from another machine](security.md#commands-from-another-machine), on the \
                 status port.",
-        kind: Kind::Operators,
+        kind: Kind::Operators(|settings| &mut settings.operators),
+    },
+    Key {
+        name: "tls.backup_operators",
+        default: "",
+        about: "The operators who may only read the status and take backups, such as an [archiver](archive.md). This limit \
+                also applies to a name that is in both lists.",
+        kind: Kind::Operators(|settings| &mut settings.backup_operators),
     },
     Key {
         name: "tls.ca_overlap_ms",
@@ -427,7 +434,7 @@ impl Key {
             Kind::Listen => "addresses or names of this machine, or \"*\" for all interfaces, with or without a port \
                              (comma-separated or as a list)"
                 .to_owned(),
-            Kind::Operators => format!("a list of names, each of {}", crate::types::tls::OPERATOR_RULE),
+            Kind::Operators(_) => format!("a list of names, each of {}", crate::types::tls::OPERATOR_RULE),
             Kind::StatusListen => "off, or addresses and names as in listen".to_owned(),
             Kind::ControlPort => "a port from 1 to 65535".to_owned(),
             Kind::ControlSocket => "off, or a path of at most 107 bytes".to_owned(),

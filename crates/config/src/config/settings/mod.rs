@@ -118,6 +118,8 @@ pub struct Settings {
     pub cluster_ca: Option<PathBuf>,
     /// `raft.tls.operators`.
     pub operators: Vec<String>,
+    /// `raft.tls.backup_operators`.
+    pub backup_operators: Vec<String>,
     /// The directory for the member table without a data directory; `None` chooses one.
     pub state_dir: Option<PathBuf>,
     /// The limit for spilled entries; 0 turns spilling off.
@@ -274,6 +276,7 @@ impl Default for Settings {
             cluster: None,
             cluster_ca: None,
             operators: Vec::new(),
+            backup_operators: Vec::new(),
             state_dir: None,
             spill_bytes: 0,
             data_dir: None,
@@ -311,6 +314,11 @@ pub fn mistyped_variables(names: impl Iterator<Item = String>) -> impl Iterator<
 }
 
 impl Settings {
+    /// The operators who may give at least some commands.
+    pub fn all_operators(&self) -> impl Iterator<Item = &String> {
+        self.backup_operators.iter().chain(&self.operators)
+    }
+
     /// `link_bytes_per_s`, unless it has its highest value, which means no limit.
     #[doc(hidden)]
     pub fn link_rate_limit(&self) -> Option<u64> {
@@ -358,7 +366,8 @@ impl Settings {
         settings.adapts_election = !given.contains_key("election_ms");
         settings.check_together(&given)?;
         settings.tls.check(&given)?;
-        settings.tls.check_operators(&settings.operators, &given)?;
+        settings.tls.check_operators("tls.operators", &settings.operators, &given)?;
+        settings.tls.check_operators("tls.backup_operators", &settings.backup_operators, &given)?;
         if settings.election_ms < 3 * settings.heartbeat_ms {
             warnings.push(format!(
                 "raft.election_ms: {} is less than three times heartbeat_ms {}: one late heartbeat can depose the leader",

@@ -25,6 +25,7 @@ fn the_defaults_are_those_of_the_contract() {
         cluster: None,
         cluster_ca: None,
         operators: Vec::new(),
+        backup_operators: Vec::new(),
         tick_ms: 10,
         heartbeat_ms: 50,
         election_ms: 300,
@@ -82,7 +83,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  link_bytes_per_s: 3 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
                 listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  status_text: false\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
                 long_replay_ms: 60\n  on_step_down: reload\n  pause_timeout_ms: 70\n  check_interval_ms: 80\n  spill_dir: /scratch\n  state_dir: /state\n  spill_bytes: 0\n  \
-                cluster: /cluster.yml\n  tls:\n    cluster_ca: /others\n    operators: [ops, backup]\n    ca: /ca\n    cert: /cert\n    key: /key\n    mode: optional\n    status: mutual\n    ca_overlap_ms: 90\n  \
+                cluster: /cluster.yml\n  tls:\n    cluster_ca: /others\n    operators: [ops, backup]\n    backup_operators: vault\n    ca: /ca\n    cert: /cert\n    key: /key\n    mode: optional\n    status: mutual\n    ca_overlap_ms: 90\n  \
                 moved_from: 0000000000000123\n  level_max: 0\n";
     for key in KEYS {
         assert!(text.contains(&format!("  {}: ", key.name.trim_start_matches("tls."))), "{} is in the text", key.name);
@@ -92,6 +93,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         cluster: Some("/cluster.yml".into()),
         cluster_ca: Some("/others".into()),
         operators: vec!["ops".into(), "backup".into()],
+        backup_operators: vec!["vault".into()],
         tick_ms: 5,
         heartbeat_ms: 25,
         election_ms: 150,

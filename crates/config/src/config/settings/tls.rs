@@ -42,10 +42,11 @@ impl TlsSettings {
 
     pub(super) fn check_operators(
         &self,
+        setting: &str,
         names: &[String],
         given: &Given,
     ) -> Result<(), ConfigError> {
-        match given.get("tls.operators").filter(|_| !names.is_empty() && self.files().is_none()) {
+        match given.get(setting).filter(|_| !names.is_empty() && self.files().is_none()) {
             Some((place, key)) => Err(ConfigError::new(
                 place.clone(),
                 key,
@@ -156,6 +157,7 @@ mod tests {
             ("  tls: {status: on}", "raft.tls.status: TLS without"),
             ("  tls: {cluster_ca: a}", "raft.tls.cluster_ca: TLS without"),
             ("  tls: {operators: ops}", "raft.tls.operators: operators without TLS"),
+            ("  tls: {backup_operators: a}", "raft.tls.backup_operators: operators without TLS"),
             ("  tls: {operators: [../ops]}", "a list of names"),
             ("  tls: true", "a map with ca, cert and key"),
             ("  tls:\n  ca: a", "indented below it"),

@@ -130,7 +130,7 @@ pub(super) fn set(
                 _ => return Err(refused()),
             }
         }
-        Kind::Operators => settings.operators = super::tls::operators(node).ok_or_else(refused)?,
+        Kind::Operators(field) => *field(settings) = super::tls::operators(node).ok_or_else(refused)?,
         Kind::Switch { field } => {
             *field(settings) = match word(node).as_deref() {
                 Some("true" | "on" | "yes" | "1") => true,
