@@ -53,6 +53,29 @@ impl DirectorySource {
         warn: fn(&str),
         report: &dyn Fn(&DiskError),
     ) -> Result<Self, String> {
+        let mut source = Self::open_whole(data_dir, required, warn, report)?;
+        source.release_through(source.holdings.snapshot_index());
+        Ok(source)
+    }
+
+    /// For a restore that stops at the entry `last`. If the snapshot is too new for that, and the
+    /// Raft log was never compacted, the source has no snapshot.
+    pub fn open_through(data_dir: &Path, last: LogIndex, warn: fn(&str)) -> Result<Self, String> {
+        let mut source = Self::open_whole(data_dir, None, warn, &|_| ())?;
+        let holdings = &mut source.holdings;
+        let is_too_new = last < holdings.snapshot_index().max(holdings.complete_at());
+        if is_too_new && holdings.entries_after == LogIndex(0) {
+            (holdings.snapshot, holdings.commit) = (None, last.min(holdings.commit));
+        }
+        Ok(source)
+    }
+
+    fn open_whole(
+        data_dir: &Path,
+        required: Option<LogIndex>,
+        warn: fn(&str),
+        report: &dyn Fn(&DiskError),
+    ) -> Result<Self, String> {
         let lease = Lease::default();
         Self::open_with(data_dir, required, warn, report, &lease)
             .map_err(|error| cause(&lease, error))
@@ -75,7 +98,7 @@ impl DirectorySource {
             Err(_) => return Err("it has several Raft groups; use mako-raft convert first".into()),
         };
         let directory = disk::group_directory(data_dir, group);
-        let (mut history, snapshot) = contents(&directory, required, warn, report, lease)?;
+        let (history, snapshot) = contents(&directory, required, warn, report, lease)?;
         let survey = history.survey();
         membership::check_directory(data_dir, survey.process, warn)?;
         if required.is_none() && survey.torn_records > 0 {
@@ -96,7 +119,6 @@ impl DirectorySource {
             snapshot,
         };
         let has_timed_entries = history.has_timed_entries(holdings.snapshot_index())?;
-        history.release_through(holdings.snapshot_index());
         Ok(Self {
             history: Arc::new(history),
             lease: lease.clone(),

@@ -1,7 +1,6 @@
-//! The backup file: a line that names the format, and then records.
+//! The backup file: a line that names the format, and then records (`records.rs`).
 //!
 //! ```text
-//! record = kind u8 | length u32 | body | checksum u64
 //! HEADER   creation time u64 (seconds since 1970) | Holdings::encode
 //! NAME     in version 3, after the header: the name of the shard, or nothing
 //! ENTRIES  encode_entries; they begin after the snapshot, or at entry 1 without one
@@ -11,9 +10,8 @@
 //! END      the index of the last entry u64
 //! ```
 //!
-//! Numbers are little-endian. The checksum is the XXH3 of kind, length and body, seeded with the
-//! previous record's checksum, so a missing or moved record is noticed too. The entries come before
-//! the snapshot, because a replica in memory may drop them while it can keep the snapshot open.
+//! The entries come before the snapshot, because a replica in memory may drop them while it can keep
+//! the snapshot open.
 //!
 //! The line names version 2 if the snapshot or any entry needs level 7. If the first such entry
 //! is committed while the backup is written, earlier releases refuse it at its TIMED record. The
@@ -21,13 +19,14 @@
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, Read, Write};
 use std::time::SystemTime;
 
 use bytes::{Buf, Bytes};
 use raft::eraftpb::Entry;
 use twox_hash::XxHash3_64;
 
+use super::records::{RecordReader, RecordWriter};
 use crate::ids::{LogIndex, PartitionId};
 use crate::types::backup::{decode_entries, encode_entries, Holdings};
 use crate::types::members::ShardName;
@@ -37,10 +36,8 @@ const MAGIC: &[u8] = b"mako-raft backup ";
 const VERSION: &[u8] = b"1\n";
 const VERSION_2: &[u8] = b"2\n";
 const VERSION_3: &[u8] = b"3\n";
-/// A piece of a snapshot has at most 16 MiB, and a batch of entries less.
-const BODY_BYTES_MAX: usize = 32 << 20;
 /// No shard gets near this index or term, and the restored one must be able to count on.
-const NUMBER_MAX: u64 = u64::MAX / 4;
+pub(super) const NUMBER_MAX: u64 = u64::MAX / 4;
 
 /// What a PIECE record adds to the bytes of the snapshot.
 pub const PIECE_OVERHEAD_BYTES: u64 = 1 + 4 + 4 + 8;
@@ -81,12 +78,17 @@ impl Summary {
         now().saturating_sub(self.created_at)
     }
 
+    /// A restore cannot stop before this entry.
+    pub fn first_point(&self) -> LogIndex {
+        self.holdings.snapshot_index().max(self.holdings.complete_at()).max(LogIndex(1))
+    }
+
     /// The total size of the entries' data.
     pub fn entry_bytes(&self) -> u64 {
         self.entry_bytes
     }
 
-    fn count(&mut self, entries: &[Entry]) -> Result<(), String> {
+    pub(super) fn count(&mut self, entries: &[Entry]) -> Result<(), String> {
         for entry in entries {
             if entry.index != self.last.0 + 1 {
                 return Err(format!("entry {} follows entry {}", entry.index, self.last));
@@ -98,17 +100,10 @@ impl Summary {
     }
 }
 
-fn checksum(seed: u64, pieces: &[&[u8]]) -> u64 {
-    let mut hasher = XxHash3_64::with_seed(seed);
-    pieces.iter().for_each(|piece| hasher.write(piece));
-    hasher.finish()
-}
-
 /// Writes a backup.
 #[derive(Clone)]
 pub struct Writer<W> {
-    output: W,
-    checksum: u64,
+    records: RecordWriter<W>,
     summary: Summary,
     has_begun: bool,
     expects_timed: bool,
@@ -117,8 +112,7 @@ pub struct Writer<W> {
 impl<W: Write> Writer<W> {
     pub fn new(output: W, holdings: &Holdings, expects_timed: bool) -> Self {
         Self {
-            output,
-            checksum: 0,
+            records: RecordWriter::new(output),
             summary: Summary::new(holdings.clone(), now()),
             has_begun: false,
             expects_timed,
@@ -141,7 +135,7 @@ impl<W: Write> Writer<W> {
             _ if is_level_7 => VERSION_2,
             _ => VERSION,
         };
-        self.output.write_all(&[MAGIC, version].concat())?;
+        self.output_mut().write_all(&[MAGIC, version].concat())?;
         self.record(HEADER, &created_at.to_le_bytes(), &holdings.encode())?;
         if version == VERSION_3 {
             self.record(NAME, &[], shard_name.as_ref().map_or("", ShardName::as_str).as_bytes())?;
@@ -169,26 +163,19 @@ impl<W: Write> Writer<W> {
     }
 
     pub fn output_mut(&mut self) -> &mut W {
-        &mut self.output
+        self.records.output_mut()
     }
 
     pub fn finish(&mut self) -> io::Result<Summary> {
         self.record(END, &self.summary.last.0.to_le_bytes(), &[])?;
-        self.output.flush().map(|()| self.summary.clone())
+        self.output_mut().flush().map(|()| self.summary.clone())
     }
 
     fn record(&mut self, kind: u8, prefix: &[u8], rest: &[u8]) -> io::Result<()> {
         if !std::mem::replace(&mut self.has_begun, true) {
             self.begin(kind)?;
         }
-        let length = prefix.len() + rest.len();
-        if length > BODY_BYTES_MAX {
-            return Err(io::Error::other(format!("a record of {length} bytes is too long")));
-        }
-        let head = [&[kind][..], &(length as u32).to_le_bytes(), prefix].concat();
-        self.checksum = checksum(self.checksum, &[&head, rest]);
-        let pieces = [&head[..], rest, &self.checksum.to_le_bytes()];
-        pieces.iter().try_for_each(|piece| self.output.write_all(piece))
+        self.records.write(kind, prefix, rest)
     }
 }
 
@@ -202,7 +189,7 @@ pub enum Item {
 
 /// Reads and checks a backup.
 pub struct Reader<R> {
-    records: Records<R>,
+    records: RecordReader<R>,
     summary: Summary,
     term: u64,
     /// The length and the checksum of each part so far.
@@ -212,7 +199,7 @@ pub struct Reader<R> {
 impl<R: Read> Reader<R> {
     /// Reads the header.
     pub fn new(input: R) -> Result<Self, String> {
-        let mut records = Records::open(input)?;
+        let (mut records, version) = RecordReader::open(input, "backup", 3)?;
         let (kind, mut body) = records.next()?;
         let created_at = body.try_get_u64_le().ok().filter(|_| kind == HEADER);
         let created_at = created_at.ok_or_else(|| records.damaged("it has no header"))?;
@@ -220,7 +207,7 @@ impl<R: Read> Reader<R> {
         let parts = holdings.snapshot.iter().flat_map(|manifest| manifest.partitions());
         let parts = parts.map(|partition| (partition, (0, XxHash3_64::new()))).collect();
         let term = holdings.snapshot.as_ref().map_or(1, |manifest| manifest.start.term.0);
-        let shard_name = if records.has_name { records.name()? } else { None };
+        let shard_name = if version == 3 { read_name(&mut records)? } else { None };
         let summary = Summary { shard_name, ..Summary::new(holdings, created_at) };
         if term.max(summary.last.0) > NUMBER_MAX {
             return Err(records.damaged("its snapshot has an impossible index or term"));
@@ -283,75 +270,13 @@ impl<R: Read> Reader<R> {
         if self.summary.last < self.summary.holdings.complete_at() {
             return Err("it ends before the last entry that its snapshot needs".to_owned());
         }
-        match self.records.input.read(&mut [0]).map_err(|error| error.to_string())? {
-            0 => Ok(()),
-            _ => Err("more bytes follow its end".to_owned()),
-        }
+        self.records.check_end()
     }
 }
 
-/// Splits the input into records with a correct checksum.
-struct Records<R> {
-    input: R,
-    has_name: bool,
-    checksum: u64,
-    /// Where the last record began, and where the next one does.
-    offset: u64,
-    next_offset: u64,
-}
-
-impl<R: Read> Records<R> {
-    fn open(mut input: R) -> Result<Self, String> {
-        let (mut line, length) = (Vec::new(), (MAGIC.len() + VERSION.len()) as u64);
-        input.by_ref().take(length).read_to_end(&mut line).map_err(|error| error.to_string())?;
-        match line.strip_prefix(MAGIC) {
-            Some(version @ (VERSION | VERSION_2 | VERSION_3)) => {
-                let has_name = version == VERSION_3;
-                Ok(Self { input, has_name, checksum: 0, offset: 0, next_offset: length })
-            }
-            Some(b"1\r" | b"2\r" | b"3\r") => {
-                Err("its line endings were converted; copy it as a binary file".into())
-            }
-            Some([_, _]) => Err("it is damaged, or is the backup of a later version".into()),
-            _ if line.is_empty() => Err("it is empty".into()),
-            _ => Err("it is not a mako-raft backup; if it is compressed, decompress it".into()),
-        }
-    }
-
-    fn name(&mut self) -> Result<Option<ShardName>, String> {
-        let (kind, body) = self.next()?;
-        let name = str::from_utf8(&body).ok().filter(|_| kind == NAME);
-        name.and_then(|it| (!it.is_empty()).then(|| it.parse()).transpose().ok())
-            .ok_or_else(|| self.damaged("it has no valid shard name"))
-    }
-
-    fn next(&mut self) -> Result<(u8, Bytes), String> {
-        self.offset = self.next_offset;
-        let (mut head, mut found) = ([0; 5], [0; 8]);
-        self.read(&mut head)?;
-        let length = (&head[1..]).get_u32_le() as usize;
-        if length > BODY_BYTES_MAX {
-            return Err(self.damaged("a record is too long"));
-        }
-        let mut body = vec![0; length];
-        self.read(&mut body)?;
-        self.read(&mut found)?;
-        self.checksum = checksum(self.checksum, &[&head, &body]);
-        if u64::from_le_bytes(found) != self.checksum {
-            return Err(self.damaged("a checksum is wrong"));
-        }
-        Ok((head[0], body.into()))
-    }
-
-    fn read(&mut self, bytes: &mut [u8]) -> Result<(), String> {
-        self.next_offset += bytes.len() as u64;
-        self.input.read_exact(bytes).map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => self.damaged("it is truncated"),
-            _ => format!("cannot read the backup: {error}"),
-        })
-    }
-
-    fn damaged(&self, cause: &str) -> String {
-        format!("the backup is damaged at byte {}: {cause}", self.offset)
-    }
+fn read_name(records: &mut RecordReader<impl Read>) -> Result<Option<ShardName>, String> {
+    let (kind, body) = records.next()?;
+    let name = str::from_utf8(&body).ok().filter(|_| kind == NAME);
+    name.and_then(|it| (!it.is_empty()).then(|| it.parse()).transpose().ok())
+        .ok_or_else(|| records.damaged("it has no valid shard name"))
 }

@@ -1,6 +1,8 @@
 //! Backups, as both `Shard::backup` and the `mako-raft` command take them.
 //!
 //! - `format.rs`: the file. Read this first
+//! - `archive/`: the files that continue a backup; `records.rs` frames both kinds
+//! - `replay.rs`: what a restore reads; `position.rs` follows the slots and timestamps in that
 //! - `cluster_manifest.rs`: what joins the files of a cluster's shards
 //! - `freshness.rs`: waits until a replica has everything that the shard has committed
 //! - `copy.rs`: from a source to a backup; `stream.rs` lets a reader drive that
@@ -17,6 +19,7 @@
 //! - A replica without a data directory serves one small piece per request, so a slow reader uses
 //!   none of its memory.
 
+pub mod archive;
 mod cluster_manifest;
 mod copy;
 mod directory;
@@ -27,6 +30,9 @@ mod history;
 mod membership;
 mod memory;
 mod output;
+mod position;
+mod records;
+mod replay;
 mod rewrite;
 mod running;
 mod stream;
@@ -37,17 +43,20 @@ pub use copy::{copy, copy_through, Source};
 pub use directory::DirectorySource;
 pub use error::BackupError;
 pub use format::{Item, Reader, Summary};
-pub use freshness::Freshness;
-pub(crate) use freshness::{Confirmation, CONFIRMATION_TIMEOUT, UNKNOWN_REQUEST};
+pub(crate) use freshness::{Confirmation, CONFIRMATION_TIMEOUT};
+pub use freshness::{Freshness, UNKNOWN_REQUEST};
 pub use history::{is_compacted_without_snapshot, Finding, History};
 pub use membership::check_member;
 pub use output::{sync_parent, BackupFile, Output, Stream};
+pub use position::Position;
+pub use replay::Replay;
 pub use rewrite::{
-    check_restored_entry, joined_place, opening_in, rename_cluster, restored_log_start, strip_entry,
+    check_restored_entry, is_adoption, joined_place, opening_in, rename_cluster,
+    restored_log_start, strip_entry,
 };
 pub(crate) use running::{from_memory_through, scratch_directory};
 pub use running::{from_replica, RunningReplica};
-pub(crate) use stream::DirectoryStream;
+pub use stream::DirectoryStream;
 
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Seek, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::temporary::Destination;
 use crate::storage::disk::{FileSystem, RealFiles};
@@ -67,6 +67,16 @@ impl BackupFile {
         let (file, destination) = Destination::create(path, on_partial)
             .map_err(|error| format!("cannot create {}: {error}", path.display()))?;
         Ok(Self { file, destination, bytes: 0, synced_bytes: 0 })
+    }
+
+    /// Changes the name that it will get to another on the same file system.
+    pub fn set_path(&mut self, path: PathBuf) {
+        self.destination.set_path(path);
+    }
+
+    /// The bytes that have been written.
+    pub fn length(&self) -> u64 {
+        self.bytes
     }
 
     /// A replica on the same file system could not even vote if the backup filled it.

@@ -44,6 +44,11 @@ pub fn strip_entry(
     Ok(())
 }
 
+/// Whether the entry replaces the database, so that later entries do not continue earlier ones.
+pub fn is_adoption(entry: &Entry) -> bool {
+    matches!(control(entry), Ok(Some(Control::Adopt(_) | Control::AdoptSnapshot(_))))
+}
+
 /// Refuses an entry that a backup for a shard with these `partitions` cannot contain.
 pub fn check_restored_entry(entry: &Entry, partitions: &[PartitionId]) -> Result<(), String> {
     if entry.data.is_empty() {

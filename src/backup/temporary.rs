@@ -54,6 +54,10 @@ impl Destination {
         &self.path
     }
 
+    pub fn set_path(&mut self, path: PathBuf) {
+        self.path = path;
+    }
+
     /// Gives `file` its name, unless another file has that name by now.
     pub fn link(&self, file: &File) -> io::Result<()> {
         let Some(partial) = &self.partial else {

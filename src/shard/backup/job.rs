@@ -22,6 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(in crate::shard) enum Goal {
     /// To what the replica has now. The command has waited for it to catch up.
     Present,
+    /// The same for an archive, which can also back up one shard of a cluster.
+    Archive,
     /// To a confirmed commit index, if there is a leader. The command of 0.5.0 does not wait itself.
     Confirmed,
     /// To the opening of this cluster epoch.
@@ -70,7 +72,8 @@ impl Job {
         self.ask(|it| it.status().snapshot.spilled_bytes)
     }
 
-    fn epoch(&self) -> Option<u64> {
+    /// The cluster epoch at whose opening it ends.
+    pub fn epoch(&self) -> Option<u64> {
         let Goal::Opening(epoch) = self.goal else { return None };
         Some(epoch)
     }

@@ -4,11 +4,13 @@
 //! - `job.rs`: prepares one of them; `spilled.rs` does that for a replica in memory
 //! - `transfer.rs`: keeps it until it has been sent
 //! - `local.rs`: the backup that a host takes of its own replica
+//! - `archive.rs`: the entries for an archive
 //!
 //! This file has the requests with which a local command assembles the backup of a replica in memory.
 //! It fetches one small piece at a time, so a slow reader costs the replica no memory and no copy. A
 //! session only keeps the snapshot's files open.
 
+pub(super) mod archive;
 mod job;
 pub(super) mod local;
 pub(super) mod retained;
@@ -46,9 +48,15 @@ pub(super) struct Backups {
     /// The most recently used one is last.
     sessions: VecDeque<Session>,
     pub retained: retained::Retained,
+    token: Option<u64>,
 }
 
 impl Backups {
+    /// A random number that lasts until the replica stops.
+    fn token(&mut self) -> u64 {
+        *self.token.get_or_insert_with(run_id::random)
+    }
+
     /// Answers the request with this path below `/backup/`.
     ///
     /// | path | answer |

@@ -18,8 +18,8 @@ const RETENTION: Duration = Duration::from_secs(3_600);
 
 pub(in crate::shard) enum Answer {
     Data(Vec<u8>),
-    /// Many bytes, with their number.
-    Stream(u64, Box<dyn Read + Send>),
+    /// Many bytes, with their number if that is known.
+    Stream(Option<u64>, Box<dyn Read + Send>),
 }
 
 #[derive(Default)]
@@ -34,8 +34,8 @@ pub(in crate::shard) struct Retained {
 impl Retained {
     /// Begins the backup that the cluster has asked for, and drops expired ones. Call it regularly.
     pub fn poll(&mut self, instance: &Arc<Instance>) {
-        let limit = if instance.cluster.is_some() { RETENTION } else { IDLE_MAX };
         self.jobs.retain(|_, (job, thread)| {
+            let limit = if job.epoch().is_some() { RETENTION } else { IDLE_MAX };
             job.check_space();
             let (transfer, minutes) = (job.transfer(), limit.as_secs() / 60);
             if transfer.idle_time() < limit {
@@ -65,7 +65,7 @@ impl Retained {
 
     /// Begins the backup of a single shard, and answers with its number.
     pub fn begin_alone(&mut self, instance: &Arc<Instance>, goal: Goal) -> Result<Answer, String> {
-        if instance.cluster.is_some() {
+        if instance.cluster.is_some() && goal != Goal::Archive {
             return Err("it belongs to a cluster; give the cluster file".to_owned());
         }
         // After a refusal at this point, a local command opens the files itself.
@@ -76,15 +76,19 @@ impl Retained {
     }
 
     fn begin(&mut self, number: u64, instance: &Arc<Instance>, goal: Goal) -> Result<(), String> {
+        let job = Arc::new(Job::new(instance.clone(), goal));
         // One copy may take all of `raft.spill_bytes`.
-        let is_exclusive = instance.cluster.is_some() || instance.runtime.data_dir.is_none();
-        let transfers = self.jobs.values().map(|(job, _)| job.transfer());
+        let is_in_memory = instance.runtime.data_dir.is_none();
+        let is_exclusive = is_in_memory || job.epoch().is_some();
+        // An archive and the backup of a cluster must not cancel each other.
+        let competes = |other: &Job| is_in_memory || other.epoch().is_some() == is_exclusive;
+        let rivals = self.jobs.values().filter(|(other, _)| competes(other));
+        let transfers = rivals.map(|(other, _)| other.transfer());
         let mut active: Vec<_> = transfers.filter(|it| !it.has_ended()).collect();
         active.sort_by_cached_key(|it| it.idle_time());
         for transfer in active.iter().skip(if is_exclusive { 0 } else { SESSIONS_MAX - 1 }) {
             transfer.fail("a newer backup has replaced this one");
         }
-        let job = Arc::new(Job::new(instance.clone(), goal));
         let own = job.clone();
         let thread = thread::Builder::new().name("mako-raft-keep".into()).spawn(move || own.run());
         let thread = thread.map_err(|error| format!("cannot start a thread: {error}"))?;
@@ -122,9 +126,10 @@ impl Retained {
                 if let Some(length) = transfer.length()? {
                     return Ok(match request {
                         "" => Answer::Data(length.to_le_bytes().into()),
-                        "all" | "take" => {
-                            Answer::Stream(length, Box::new(transfer.body(request == "take")?))
-                        }
+                        "all" | "take" => Answer::Stream(
+                            Some(length),
+                            Box::new(transfer.body(request == "take")?),
+                        ),
                         offset => Answer::Data(transfer.piece(parse(offset)?)?),
                     });
                 }

@@ -1,9 +1,10 @@
 //! Logs the commands that operators give from other machines.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::reply::Reply;
-use super::routes::transfer_of;
+use super::routes::{transfer_of, ARCHIVE};
 
 /// A command that is being continued is logged again after this time.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
@@ -11,8 +12,8 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 /// A client repeats a pending command, and polls for a backup. Each of those is logged once.
 #[derive(Default)]
 pub(in crate::shard) struct AuditLog {
-    /// The line of the command that is being continued, and when it was logged.
-    continued: Option<(String, Instant)>,
+    /// The lines of the commands that are being continued, and when their intervals began.
+    continued: BTreeMap<String, Instant>,
 }
 
 impl AuditLog {
@@ -20,15 +21,18 @@ impl AuditLog {
     pub fn run(&mut self, operator: &str, path: &str, execute: impl FnOnce() -> Reply) -> Reply {
         let transfer = transfer_of(path);
         let line = format!("command from the operator {operator}: {:?}", transfer.unwrap_or(path));
-        let is_same =
-            |(last, at): &(String, Instant)| *last == line && at.elapsed() < REPEAT_INTERVAL;
-        let logged = self.continued.take().filter(is_same).unwrap_or_else(|| {
+        self.continued.retain(|_, at| at.elapsed() < REPEAT_INTERVAL);
+        let logged_at = self.continued.remove(&line).unwrap_or_else(|| {
             log::warn!("{line}");
-            (line, Instant::now())
+            Instant::now()
         });
         let reply = execute();
-        self.continued =
-            (transfer.is_some() || matches!(reply, Reply::Pending(_))).then_some(logged);
+        if transfer == Some(ARCHIVE) {
+            // An archiver never ends, so it is logged again only after an absence.
+            self.continued.insert(line, Instant::now());
+        } else if transfer.is_some() || matches!(reply, Reply::Pending(_)) {
+            self.continued.insert(line, logged_at);
+        }
         reply
     }
 }

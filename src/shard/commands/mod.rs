@@ -17,4 +17,4 @@ mod routes;
 pub(super) use audit::AuditLog;
 pub(crate) use operations::unanswered;
 pub(super) use reply::Reply;
-pub(super) use routes::execute;
+pub(super) use routes::{execute, is_for_backups};

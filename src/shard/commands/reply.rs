@@ -12,11 +12,13 @@ pub(in crate::shard) enum Reply {
     Done,
     /// The bytes that were requested.
     Data(Vec<u8>),
-    /// The same for many bytes, with their number.
-    Stream(u64, Box<dyn Read + Send>),
+    /// The same for many bytes, with their number if that is known.
+    Stream(Option<u64>, Box<dyn Read + Send>),
     /// The command waits for this, and the client must repeat it.
     Pending(String),
     Malformed(String),
+    /// This operator may not give the command.
+    Forbidden(String),
     NotFound(String),
     /// Nothing was changed.
     Refused(String),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::config::description;
 use crate::replica::Replica;
 use crate::shard::backup::retained::Goal;
-use crate::shard::backup::Backups;
+use crate::shard::backup::{archive, Backups};
 use crate::shard::Instance;
 
 use super::membership;
@@ -45,14 +45,24 @@ const RETAIN_BACKUP: &str = "/backup/retain";
 const PREPARE_BACKUP: &str = "/backup/prepare";
 /// The requests for that backup.
 const RETAINED_BACKUP: &str = "/backup/retained/";
+/// The requests of an archiver.
+pub(super) const ARCHIVE: &str = "/backup/archive/";
 /// The id of no site.
 const NOBODY: i32 = -1;
 
 /// If the path only waits for a backup or fetches a piece of one: the part that all those share.
 pub(super) fn transfer_of(path: &str) -> Option<&str> {
+    if path.starts_with(ARCHIVE) {
+        return Some(ARCHIVE);
+    }
     let (common, last) = path.rsplit_once('/')?;
     let is_backup = path.starts_with(BACKUP) || path.starts_with(CLUSTER_BACKUP);
     (is_backup && last.parse::<u64>().is_ok()).then(|| &path[..=common.len()])
+}
+
+/// Whether one of `raft.tls.backup_operators` may give this command.
+pub(in crate::shard) fn is_for_backups(path: &str) -> bool {
+    path.starts_with(BACKUP) || path.starts_with(CLUSTER_BACKUP) || path == BEGIN_CLUSTER_BACKUP
 }
 
 /// Carries out the command with this path.
@@ -68,6 +78,9 @@ pub(in crate::shard) fn execute(
     if let Some(request) = path.strip_prefix(CLUSTER_BACKUP).or(path.strip_prefix(RETAINED_BACKUP))
     {
         return backups.retained.answer(request, instance).into();
+    }
+    if let Some(request) = path.strip_prefix(ARCHIVE) {
+        return archive::answer(request, backups, instance).into();
     }
     if let Some(request) = path.strip_prefix(BACKUP) {
         return backups.answer(request, instance).map_or_else(Reply::Refused, Reply::Data);

@@ -92,7 +92,7 @@ pub(super) fn open(
         identity: Some(Identity::of(configuration, configuration.topology.me)),
     };
     let mode = configuration.settings.tls.status;
-    let operators: Arc<[String]> = configuration.settings.operators.as_slice().into();
+    let operators: Arc<[String]> = configuration.settings.all_operators().cloned().collect();
     if ports.is_empty() && !operators.is_empty() {
         log::warn!("raft.tls.operators has no effect without a status port; set raft.control_port");
     }
@@ -232,7 +232,19 @@ impl Informant for Pages {
     }
 
     fn command(&mut self, path: String, operator: Option<&str>) -> Response {
-        let mut execute = || commands::execute(&path, &self.instance, &mut self.backups);
+        let settings = &self.instance.live.get().settings;
+        let is_limited = |name: &str| settings.backup_operators.iter().any(|it| it == name);
+        let mut execute = || match operator {
+            Some(name) if is_limited(name) && !commands::is_for_backups(&path) => {
+                let refusal = format!(
+                    "the operator {name} may only read the status and take backups \
+                     (raft.tls.backup_operators)"
+                );
+                log::warn!("refused that command: {refusal}");
+                commands::Reply::Forbidden(refusal)
+            }
+            _ => commands::execute(&path, &self.instance, &mut self.backups),
+        };
         page::command_response(match operator {
             Some(operator) => self.audit_log.run(operator, &path, execute),
             None => execute(),

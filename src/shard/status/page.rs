@@ -29,6 +29,7 @@ impl Page {
             200 => "OK",
             202 => "Accepted",
             400 => "Bad Request",
+            403 => "Forbidden",
             404 => "Not Found",
             405 => "Method Not Allowed",
             408 => "Request Timeout",
@@ -49,9 +50,11 @@ impl Page {
     }
 }
 
-fn data_head(length: u64) -> Vec<u8> {
+/// Without a length, the body ends when the connection does.
+fn data_head(length: Option<u64>) -> Vec<u8> {
+    let length = length.map_or(String::new(), |length| format!("Content-Length: {length}\r\n"));
     format!(
-        "HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: {length}\r\n\
+        "HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\n{length}\
          Connection: close\r\n\r\n"
     )
     .into()
@@ -60,11 +63,12 @@ fn data_head(length: u64) -> Vec<u8> {
 /// The HTTP response to a command.
 pub(super) fn command_response(reply: Reply) -> Response {
     let (status, text) = match reply {
-        Reply::Data(body) => return ([data_head(body.len() as u64), body].concat(), None),
+        Reply::Data(body) => return ([data_head(Some(body.len() as u64)), body].concat(), None),
         Reply::Stream(length, body) => return (data_head(length), Some(body)),
         Reply::Done => (200, "done".to_owned()),
         Reply::Pending(text) => (202, text),
         Reply::Malformed(text) => (400, text),
+        Reply::Forbidden(text) => (403, text),
         Reply::NotFound(text) => (404, text),
         Reply::Refused(text) => (409, text),
         Reply::Unavailable(text) => (503, text),

@@ -50,7 +50,7 @@ impl History {
         LogIndex(spilled.unwrap_or(log.first_kept()) - 1)
     }
 
-    /// Reads at least one of the applied entries in `(after, through]`.
+    /// Reads at least one of the committed entries in `(after, through]`.
     pub fn read(
         &self,
         log: &MemoryLog,

@@ -135,7 +135,9 @@ impl Replica {
         self.snapshots.backup_continues(after, &self.snapshot_view());
         let node = self.node().filter(|node| node.lineage().id == lineage);
         let node = node.ok_or("the replica has left the shard since the backup began")?;
-        self.history.read_for_backup(node.log(), (after, self.dispatcher.head().applied()))
+        // A slow host holds up the dispatcher, but not an archive.
+        let through = node.commit_index().min(LogIndex(node.log().last()));
+        self.history.read_for_backup(node.log(), (after, through))
     }
 
     // The database.
