@@ -219,6 +219,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No replica of shard {{ $labels.shard }} has known of a backup for two days"
+      # These two read the output of mako-raft archive status --metrics.
+      - alert: MakoRaftArchiveBehind
+        expr: time() - min by (archive) (mako_raft_archive_newest_timestamp_seconds) > 300
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive {{ $labels.archive }} cannot restore the last five minutes; see the archiver's log"
+      - alert: MakoRaftArchiveGaps
+        expr: max by (archive) (mako_raft_archive_gaps) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive {{ $labels.archive }} has had repeated gaps within a day; see the archiver's log"
   - name: mako-raft-tls
     rules:
       # The second term covers replicas of earlier releases, which lack the first metric.

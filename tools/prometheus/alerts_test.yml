@@ -446,6 +446,28 @@ tests:
             exp_annotations:
               summary: "No replica of shard c has known of a backup for two days"
 
+  - name: an archive alerts if one of its shards falls behind, or has repeated gaps
+    interval: 1m
+    input_series:
+      - {series: 'mako_raft_archive_newest_timestamp_seconds{archive="a",shard_number="0"}', values: 0+60x20}
+      - {series: 'mako_raft_archive_newest_timestamp_seconds{archive="a",shard_number="1"}', values: 0+60x5 300x14}
+      - {series: 'mako_raft_archive_gaps{archive="a",shard_number="0"}', values: 2x10 3x9}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: MakoRaftArchiveBehind, exp_alerts: []}
+      - {eval_time: 10m, alertname: MakoRaftArchiveGaps, exp_alerts: []}
+      - eval_time: 14m
+        alertname: MakoRaftArchiveBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, archive: a}
+            exp_annotations:
+              summary: "The archive a cannot restore the last five minutes; see the archiver's log"
+      - eval_time: 14m
+        alertname: MakoRaftArchiveGaps
+        exp_alerts:
+          - exp_labels: {severity: warning, archive: a}
+            exp_annotations:
+              summary: "The archive a has had repeated gaps within a day; see the archiver's log"
+
   - name: a voter without a data directory alerts once, unless that ends soon
     interval: 1m
     input_series:

@@ -67,13 +67,16 @@ pub enum Command {
     Snapshot(Snapshot),
     /// Writes a snapshot and the committed log after it into one file
     Backup(Backup),
-    /// Creates the data directory of a new shard's first replica from a backup
+    /// Keeps and inspects an archive, from which a shard can be restored to any second
+    #[command(subcommand, after_help = "Example:  mako-raft archive run -f shard.yml /archive")]
+    Archive(crate::archive::Command),
+    /// Creates the data directory of a new shard's first replica from a backup or an archive
     Restore(Restore),
     /// Recovers a shard from one survivor after a majority of its voters is permanently lost
     ForceNewCluster(ForceNewCluster),
     /// Lets a halted cluster continue although one of its shards has lost data
     AcceptLoss(AcceptLoss),
-    /// Inspects the Raft log in a data directory without changing it
+    /// Inspects the Raft log in a data directory, a backup or an archive without changing it
     #[command(subcommand, after_help = "Example:  mako-raft log verify /data/p1")]
     Log(Log),
     /// Validates a shard's configuration files
@@ -364,7 +367,10 @@ pub struct Restore {
     /// Chooses among several backups of a cluster in one directory
     #[arg(long, value_name = "NUMBER")]
     pub epoch: Option<u64>,
-    /// The backup; - for standard input. For a shard of a cluster, also the directory of all parts
+    #[command(flatten)]
+    pub point: crate::archive::Point,
+    /// A backup (- for standard input), an archive, or a stopped replica's data directory. For a
+    /// shard of a cluster, also the directory of all parts
     pub backup: PathBuf,
 }
 
@@ -446,23 +452,38 @@ pub enum Log {
         directory: PathBuf,
     },
     /// Prints entries, one per line
-    Show {
-        /// A data directory (raft.data_dir), or a group's folder in it
-        directory: PathBuf,
-        /// The first entry to print; by default, the last twenty are printed
-        #[arg(long, value_name = "INDEX")]
-        from: Option<u64>,
-        /// The number of entries to print
-        #[arg(long, default_value_t = 20)]
-        count: u64,
-    },
+    Show(Show),
     /// Reads the whole log and the snapshot, and reports damage or a gap between them
     Verify {
-        /// A data directory (raft.data_dir), a group's folder in it, a backup (- for standard input), or
-        /// the directory of a cluster's backups
+        /// A data directory (raft.data_dir), a group's folder in it, a backup (- for standard input),
+        /// the directory of a cluster's backups, or an archive
         #[arg(value_name = "PATH")]
         directory: PathBuf,
     },
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft log show /archive --find FLUSHALL\n\n\
+    To undo a bad write, restore with --entry and the index before it. See docs/archive.md.")]
+pub struct Show {
+    /// A data directory (raft.data_dir), a group's folder in it, a backup, or a shard's archive
+    #[arg(value_name = "PATH")]
+    pub directory: PathBuf,
+    /// The first entry to print; by default, the last twenty are printed
+    #[arg(long, value_name = "INDEX")]
+    pub from: Option<u64>,
+    /// In an archive, begins with the first entry that a restore to this time leaves out
+    #[arg(long, conflicts_with = "from", value_parser = crate::archive::time::Moment::parse)]
+    pub time: Option<crate::archive::time::Moment>,
+    /// Prints only the entries with a log that contains this text, from the first on
+    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub find: Option<String>,
+    /// The chain of an archive; by default, the newest
+    #[arg(long, value_name = "NUMBER")]
+    pub chain: Option<u64>,
+    /// The number of entries to print
+    #[arg(long, default_value_t = 20)]
+    pub count: u64,
 }
 
 #[derive(Subcommand)]

@@ -8,23 +8,15 @@ use mako_raft::backup::{
 };
 use mako_raft::config::members::verify_directory;
 use mako_raft::helper::status::human_size;
-use mako_raft::replica::control::Control;
-use mako_raft::replica::payload::{Body, Payload};
 use mako_raft::storage::disk::survey::Survey;
 use mako_raft::storage::disk::{logged_groups, DiskError, RealFiles, RESTORE_DIRECTORY};
 use mako_raft::storage::snapshot::SnapshotSurvey;
-use mako_raft::types::cluster::{ClusterEntry, Opening};
-use mako_raft::types::digest;
-use mako_raft::types::link::Compression;
 use mako_raft::types::snapshot::{GapSpan, Provenance};
-use raft::eraftpb::{Entry, EntryType};
 
+use crate::archive::Archive;
 use crate::arguments::Log;
 use crate::backup::BackupSet;
-use crate::Unfinished;
-
-/// Read at once.
-const READ_BYTES: u64 = 16 << 20;
+use crate::{log_show, Unfinished};
 
 pub fn run(wish: &Log) -> Result<String, Unfinished> {
     match wish {
@@ -39,10 +31,15 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
             });
             Ok(None)
         }),
-        Log::Show { directory, from, count } => {
-            each_log(directory, Survey::of_log, &|_, survey, text| {
-                show(&survey, *from, *count, text).map(|()| None)
-            })
+        Log::Show(arguments) => match log_show::of_other_than_directory(arguments) {
+            Some(shown) => shown,
+            None => each_log(&arguments.directory, Survey::of_log, &|log, survey, text| {
+                *text += &log_show::of_survey(log, &survey, arguments)?;
+                Ok(None)
+            }),
+        },
+        Log::Verify { directory } if Archive::is_one(directory) => {
+            crate::archive::verify(&Archive::open(directory)?)
         }
         Log::Verify { directory } if !directory.is_dir() => Ok(crate::backup::verify(directory)?),
         Log::Verify { directory } if has_only_backups(directory) => {
@@ -238,129 +235,4 @@ fn snapshot_line(snapshot: Option<&SnapshotSurvey>) -> String {
         human_size(summary.bytes),
         summary.parts
     )
-}
-
-fn show(
-    survey: &Survey,
-    from: Option<u64>,
-    count: u64,
-    text: &mut String,
-) -> Result<(), Unfinished> {
-    let end = survey.last_index + 1;
-    let first = from.unwrap_or(end.saturating_sub(count)).max(survey.first_index);
-    let (mut next, end) = (first, end.min(first.saturating_add(count)));
-    if from.is_some_and(|from| from > survey.last_index) {
-        let last = survey.last_index;
-        return Err(Unfinished::Failed(format!("the log ends with entry {last}")));
-    }
-    while next < end {
-        let entries = survey.read(next, end, READ_BYTES).map_err(|error| error.to_string())?;
-        next += entries.len() as u64;
-        entries.iter().for_each(|entry| {
-            let state = if entry.index <= survey.commit_index() {
-                ""
-            } else {
-                ", not known to be committed"
-            };
-            let _ =
-                writeln!(text, "  {} term {}: {}{state}", entry.index, entry.term, content(entry));
-        });
-    }
-    Ok(())
-}
-
-fn up_to(timestamp: u64) -> String {
-    match timestamp {
-        0 => String::new(),
-        _ => format!(", up to timestamp {timestamp}"),
-    }
-}
-
-fn compressed(body: &Body) -> String {
-    match body.codec() {
-        Compression::Off => String::new(),
-        Compression::Lz4 => format!(" ({} with lz4)", body.stored().len()),
-        Compression::Zstd => format!(" ({} with zstd)", body.stored().len()),
-    }
-}
-
-fn content(entry: &Entry) -> String {
-    if entry.entry_type != EntryType::EntryNormal {
-        return "a membership change".to_owned();
-    }
-    if entry.data.is_empty() {
-        return "the beginning of a term".to_owned();
-    }
-    match Payload::parse(&entry.data) {
-        Ok(Payload::Logs { partition, logs, origin }) => {
-            let bytes: usize = match logs.decompressed() {
-                Ok(logs) => logs.iter().flatten().map(|log| log.bytes().len()).sum(),
-                Err(error) => return format!("partition {partition}: {error}"),
-            };
-            format!(
-                "partition {partition}: {} logs, {bytes} bytes{}, from {}{}",
-                logs.count(),
-                compressed(logs.body()),
-                origin.process,
-                up_to(logs.timestamp())
-            )
-        }
-        Ok(Payload::Fragment { partition, fragment, origin }) => format!(
-            "partition {partition}: bytes {} to {} of a log of {} bytes{}, from {}{}",
-            fragment.offset,
-            fragment.offset + fragment.bytes.len() as u64,
-            fragment.total,
-            compressed(&fragment.bytes),
-            origin.process,
-            up_to(fragment.timestamp)
-        ),
-        Ok(Payload::Promise { partition, timestamp }) => {
-            format!("partition {partition}: a promise up to timestamp {timestamp}")
-        }
-        Ok(Payload::Control(control)) => match Control::decode(&control) {
-            Ok(Control::Prefer(_)) => "a change of the preferred leader".to_owned(),
-            Ok(Control::Takeover) => "a takeover".to_owned(),
-            Ok(Control::CleanStop) => "a clean stop".to_owned(),
-            Ok(Control::Cluster(entry)) => {
-                match entry {
-                    ClusterEntry::Join(place) => format!("the end of the initial load of {place}"),
-                    ClusterEntry::Open(Opening { epoch, cut, floor, .. }) => {
-                        format!("the opening of cluster epoch {epoch}, with cut {cut} and floor {floor}")
-                    }
-                    ClusterEntry::Release { released, .. } => {
-                        format!("a release up to timestamp {released}")
-                    }
-                }
-            }
-            Ok(Control::Void) => "nothing".to_owned(),
-            Ok(Control::Check(_)) => "the replicas hash their databases".to_owned(),
-            Ok(Control::Finding(finding)) => match finding {
-                digest::Finding::Equal(index, _) => format!("the digests agree at entry {index}"),
-                digest::Finding::Different(index, _) => {
-                    format!("the digests differ at entry {index}")
-                }
-                digest::Finding::Confirmed(index, process) => {
-                    format!("{process} is confirmed at entry {index}")
-                }
-                digest::Finding::Outvoted(index, process) => {
-                    format!("{process} is outvoted at entry {index}")
-                }
-            },
-            Ok(Control::Level(level)) => format!("the shard is upgraded to {level}"),
-            Ok(Control::Members(table)) => {
-                let members = table.staying().map(|it| format!("{} at {}", it.name, it.address));
-                format!(
-                    "members, version {}: {}",
-                    table.version,
-                    members.collect::<Vec<_>>().join(", ")
-                )
-            }
-            Ok(Control::AdoptSnapshot(id)) => {
-                format!("the snapshot {:016x} through entry {} is adopted", id.digest, id.index)
-            }
-            Ok(Control::Adopt(index)) => format!("the snapshot through entry {index} is adopted"),
-            Err(error) => format!("unknown: {error}"),
-        },
-        Err(error) => format!("unknown: {error}"),
-    }
 }

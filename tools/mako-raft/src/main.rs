@@ -2,6 +2,7 @@
 //!
 //! `arguments.rs` has the command line. Most commands have a module of their name.
 
+mod archive;
 mod arguments;
 mod ask;
 mod backup;
@@ -17,6 +18,7 @@ mod drain;
 mod force_new_cluster;
 mod generate;
 mod log_files;
+mod log_show;
 mod member;
 mod operator;
 mod prepare_mako;
@@ -112,6 +114,7 @@ fn main() -> ExitCode {
         Command::ForceNewCluster(wish) => force_new_cluster::run(&wish),
         Command::AcceptLoss(arguments) => cluster::accept_loss::run(&arguments),
         Command::Backup(arguments) => backup::create(&arguments),
+        Command::Archive(command) => archive::run(&command),
         Command::Restore(arguments) => backup::restore(&arguments),
         Command::Log(wish) => log_files::run(&wish),
         Command::Config(Config::Check(arguments)) => config_check::run(&arguments),

@@ -15,8 +15,8 @@ use crate::Unfinished;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
 const ONE_SHARD: &str = "-f: a cluster file must be the only file, and only init, status, check, \
-                         transfer, drain, backup, certs, accept-loss and config check take one; \
-                         give the files of one shard";
+                         transfer, drain, backup, archive run, certs, accept-loss and config \
+                         check take one; give the files of one shard";
 
 /// For a command that needs the files of one shard. A mistake in the file is named first.
 pub fn refuse_cluster_file(file: &str) -> Unfinished {

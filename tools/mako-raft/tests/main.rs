@@ -1,5 +1,6 @@
 //! The tests of the `mako-raft` command. `replicas` is their shard of real processes.
 
+mod archive;
 mod backups;
 mod convert;
 mod damage;

@@ -228,7 +228,9 @@ fn assert_has_all_that_is_queried(metrics: &str) {
         metrics.lines().filter_map(|line| line.split([' ', '{']).next()).collect();
     let queries = [DASHBOARD, ALERTS].concat();
     let words = queries.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-    for name in words.filter(|word| word.starts_with("mako_raft_")) {
+    // The command prints the metrics of an archive, and its own tests check those.
+    let is_of_replica = |it: &&str| it.starts_with("mako_raft_") && !it.contains("_archive_");
+    for name in words.filter(is_of_replica) {
         assert!(exported.contains(&name) || conditional.contains(&name), "no metric {name}");
     }
 }

@@ -26,7 +26,7 @@ const PART: PartitionId = PartitionId(0);
 const JOB: Job = Job(1);
 const LOG_START: u64 = 12;
 
-fn snapshot(index: u64, provenance: Provenance) -> Manifest {
+pub fn snapshot(index: u64, provenance: Provenance) -> Manifest {
     let id = MemberId::new(1).unwrap();
     let start = LogStart {
         index: LogIndex(index),
@@ -55,7 +55,7 @@ fn options() -> DiskOptions {
     DiskOptions { prepare: Prepare::OnDemand, partitions: vec![PART], ..options }
 }
 
-fn entry(index: u64) -> Entry {
+pub fn entry(index: u64) -> Entry {
     Entry { index, term: 2, ..Entry::default() }
 }
 
@@ -138,7 +138,9 @@ impl Directory {
     fn restored_entries(&self) -> (u64, u64) {
         let (backup, place) = (self.back_up().unwrap(), tempfile::tempdir().unwrap());
         let path = disk::group_directory(place.path(), GroupId(0));
-        restore::write_log(Reader::new(&backup[..]).unwrap(), &path, options(), None).unwrap();
+        let reader = Reader::new(&backup[..]).unwrap();
+        let replay = mako_raft::backup::Replay::new(reader, "backup".into(), None).unwrap();
+        restore::write_log(replay, &path, options(), None, None).unwrap();
         crate::log_files::run(&Log::Verify { directory: path.clone() }).unwrap();
         let survey = Survey::of_log(&path).unwrap();
         (survey.first_index, survey.last_index)

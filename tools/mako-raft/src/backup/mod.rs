@@ -15,7 +15,7 @@ mod sources;
 mod streams;
 
 #[cfg(test)]
-mod directory_tests;
+pub mod directory_tests;
 
 use std::path::Path;
 
@@ -28,7 +28,8 @@ pub use create::{raise_file_limit, run as create};
 pub use restore::run as restore;
 pub use retained::Retained;
 pub use set::{verify_all as verify_sets, BackupSet, Part};
-pub use streams::{is_standard, Output, Progress};
+pub use sources::{dispute, rank};
+pub use streams::{is_standard, open_backup, Output, Progress};
 
 /// What an intact backup contains.
 pub struct Contents {

@@ -6,14 +6,14 @@
 
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
-use std::io::{ErrorKind, Read};
+use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use mako_raft::backup::{
-    check_restored_entry, joined_place, rename_cluster, restored_log_start, sync_parent, Item,
-    Reader, Summary,
+    check_restored_entry, joined_place, rename_cluster, restored_log_start, sync_parent,
+    DirectorySource, DirectoryStream, Item, Reader, Replay, Summary,
 };
 use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::settings::BootstrapMode;
@@ -28,7 +28,8 @@ use mako_raft::types::payload::implied_level;
 use mako_raft::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, StoreTask};
 use raft::eraftpb::{Entry, HardState};
 
-use super::{streams, BackupSet};
+use super::{streams, BackupSet, Progress};
+use crate::archive::{self, Archive, Point};
 use crate::arguments::Restore;
 use crate::replicas::Replicas;
 use crate::Unfinished;
@@ -55,11 +56,11 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let cluster = ClusterFile::of(&replicas.configuration);
     let ours = cluster.map_err(|error| Unfinished::Arguments(error.to_string()))?.map(|it| it.1);
     check_empty(data_dir)?;
-    let backup = &verified_backup(arguments, ours.as_ref())?;
-    let in_backup = |cause| format!("{}: {cause}", streams::input_name(backup));
-    let reader = Reader::new(streams::open(backup, "restoring")?).map_err(in_backup)?;
-    check_partitions(&reader.summary().holdings.partitions, &options).map_err(in_backup)?;
-    let names = reader.summary().shard_name.as_ref().zip(settings.shard_name.as_ref());
+    let Input { replay, note, mut progress, is_cut_alone } = open_input(arguments, ours.as_ref())?;
+    let name = replay.file().display().to_string();
+    let in_backup = |cause| format!("{name}: {cause}");
+    check_partitions(&replay.summary().holdings.partitions, &options).map_err(in_backup)?;
+    let names = replay.summary().shard_name.as_ref().zip(settings.shard_name.as_ref());
     if let Some((theirs, ours)) = names.filter(|(theirs, ours)| theirs != ours && !arguments.rename)
     {
         return Err(in_backup(format!(
@@ -71,7 +72,15 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let staging = Staging::create(data_dir)?;
     let cluster_name = ours.as_ref().map(|it| it.name.as_str());
     let Written { summary, place, level } =
-        write_log(reader, &staging.path(), options, cluster_name).map_err(in_backup)?;
+        write_log(replay, &staging.path(), options, cluster_name, progress.as_mut())?;
+    drop(progress);
+    if let Some(place) = place.as_ref().filter(|_| is_cut_alone) {
+        return Err(in_backup(format!(
+            "it is from {place}, and all shards of a cluster must stop together; restore the \
+             cluster's archive with --time. Nothing was changed"
+        ))
+        .into());
+    }
     if level > settings.level_max {
         return Err(in_backup(format!(
             "its data needs level {}, but raft.level_max is {}; raise or remove that setting on \
@@ -87,7 +96,7 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
 
     let (summary, name, place) = (super::describe(&summary), &process.name, data_dir.display());
     let mut text =
-        format!("Restored a {summary}.\nStart {name} with the data directory {place}.\n");
+        format!("Restored a {summary}.\n{note}Start {name} with the data directory {place}.\n");
     let others = topology.processes.iter().filter(|other| other.id != process.id);
     if others.clone().any(|other| other.role == Role::Voter) {
         text += &format!(
@@ -97,6 +106,55 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         );
     }
     Ok(text)
+}
+
+/// What a restore reads.
+struct Input {
+    replay: Replay<'static>,
+    /// Further lines on what the restored shard contains.
+    note: String,
+    /// A single file shows its own.
+    progress: Option<Progress>,
+    /// Its end was chosen without regard to other shards.
+    is_cut_alone: bool,
+}
+
+fn open_input(arguments: &Restore, place: Option<&Place>) -> Result<Input, Unfinished> {
+    let (path, Point { time, entry, chain }) = (&arguments.backup, &arguments.point);
+    let (is_file, end) = (streams::is_standard(path) || !path.is_dir(), entry.map(LogIndex));
+    let progress = || Some(Progress::new("restoring", None));
+    if !is_file && Archive::is_one(path) && arguments.epoch.is_none() {
+        let (replay, note) = archive::choose(&Archive::open(path)?, &arguments.point, place)?;
+        return Ok(Input { replay, note, progress: progress(), is_cut_alone: place.is_none() });
+    }
+    if time.is_some() || !chain.is_empty() {
+        return Err(Unfinished::Arguments(format!(
+            "--time and --chain need an archive, and {} is none; a backup or a data directory can \
+             be restored with --entry",
+            streams::input_name(path)
+        )));
+    }
+    let has_log = || disk::logged_groups(&RealFiles, path).is_ok_and(|groups| !groups.is_empty());
+    let (mut note, is_cut_alone) = (String::new(), end.is_some());
+    if !is_file && has_log() && BackupSet::all_in(path).is_empty() {
+        if end.is_none() {
+            note +=
+                "It has what that replica knew to be committed, and others may have had more.\n";
+        }
+        let replay = open_directory(path, end)?;
+        return Ok(Input { replay, note, progress: progress(), is_cut_alone });
+    }
+    let replay = streams::open_backup(&verified_backup(arguments, place)?, "restoring", end)?;
+    Ok(Input { replay, note, progress: None, is_cut_alone })
+}
+
+fn open_directory(path: &Path, end: Option<LogIndex>) -> Result<Replay<'static>, String> {
+    super::raise_file_limit();
+    let warn = |text: &str| crate::complain(&format!("warning: {text}"));
+    let reader = DirectorySource::open_through(path, end.unwrap_or(LogIndex(u64::MAX)), warn)
+        .and_then(|source| Reader::new(DirectoryStream::new(source, None)?))
+        .map_err(|cause| format!("{}: {cause}", path.display()))?;
+    Ok(Replay::new(reader, path.to_owned(), end)?)
 }
 
 /// The file to restore. A pipe can be read only once, so it is verified while it is restored.
@@ -276,34 +334,39 @@ pub(super) struct Written {
 
 /// If the shard belongs to a cluster, that gets `cluster_name`.
 pub(super) fn write_log(
-    mut reader: Reader<impl Read>,
+    mut replay: Replay,
     directory: &Path,
     options: DiskOptions,
     cluster_name: Option<&str>,
+    mut progress: Option<&mut Progress>,
 ) -> Result<Written, String> {
+    let in_file = |replay: &Replay, cause| format!("{}: {cause}", replay.file().display());
     let (mut seed, mut place) = (Seed::create(directory, options)?, None);
-    if let Some(mut manifest) = reader.summary().holdings.snapshot.clone() {
+    if let Some(mut manifest) = replay.summary().holdings.snapshot.clone() {
         place = manifest.start.timestamps.cluster().map(|it| it.place.clone());
         if let Some(name) = cluster_name {
             manifest.start.timestamps.rename_cluster(name);
         }
-        seed.begin_snapshot(&manifest)?;
+        seed.begin_snapshot(&manifest).map_err(|cause| in_file(&replay, cause))?;
     }
-    while let Some(item) = reader.next_item()? {
+    while let Some(item) = replay.next_item()? {
+        if let Some(progress) = &mut progress {
+            progress.add_item(&item);
+        }
         match item {
             Item::Entries(mut entries) => {
                 place = place.or_else(|| entries.iter().find_map(joined_place));
                 if let Some(name) = cluster_name {
                     entries.iter_mut().for_each(|it| rename_cluster(it, name));
                 }
-                seed.append(entries)?;
+                seed.append(entries).map_err(|cause| in_file(&replay, cause))?;
             }
             Item::Piece(partition, bytes) => seed.store.append(JOB, partition, &bytes)?,
         }
     }
     let level = seed.level;
-    seed.finish(reader.summary().holdings.snapshot.is_some())?;
-    Ok(Written { summary: reader.summary().clone(), place, level })
+    seed.finish(replay.summary().holdings.snapshot.is_some())?;
+    Ok(Written { summary: replay.summary().clone(), place, level })
 }
 
 fn random() -> u64 {

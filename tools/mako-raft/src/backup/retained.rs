@@ -1,11 +1,10 @@
 //! A backup that a replica prepares, and keeps until this command has fetched it.
 
-use std::io::{self, Read, Write as _};
+use std::io::{self, Read, Write};
 
 use bytes::{Buf as _, Bytes};
 use mako_raft::backup::{Reader, Summary};
 
-use super::streams::Output;
 use crate::ask::{self, Socket};
 
 const GONE: &str = "The replica has restarted, or a newer backup has replaced this one.";
@@ -28,8 +27,12 @@ impl<'a> Retained<'a> {
             Err(_) if socket.is_remote() => ask::fetch(socket, "/backup/retain"),
             answer => answer,
         };
-        let number = answer?.try_get_u64_le();
-        let number = number.map_err(|error| error.to_string())?;
+        Self::numbered(socket, answer?)
+    }
+
+    /// The backup that a replica has begun with this answer.
+    pub fn numbered(socket: &'a Socket, mut answer: Bytes) -> Result<Self, String> {
+        let number = answer.try_get_u64_le().map_err(|error| error.to_string())?;
         Ok(Self { socket, route: format!("/backup/retained/{number}") })
     }
 
@@ -44,7 +47,7 @@ impl<'a> Retained<'a> {
         &self,
         length: u64,
         may_repeat: bool,
-        output: &mut Output,
+        output: &mut dyn Write,
         name: &str,
     ) -> Result<Summary, String> {
         // Release 0.5.0 lacks the first request, and 0.4.0 both.
@@ -121,7 +124,7 @@ enum Failure {
 /// Writes everything that is read, and remembers which end has failed.
 struct Tee<'a, R> {
     input: io::Take<R>,
-    output: &'a mut Output,
+    output: &'a mut dyn Write,
     failure: Option<Failure>,
 }
 

@@ -98,13 +98,13 @@ fn is_contradicted(status: &Report) -> bool {
 }
 
 /// A follower that keeps up is preferred, because the leader's links are the busiest.
-fn rank(status: &Report) -> (bool, bool, Option<u64>) {
+pub fn rank(status: &Report) -> (bool, bool, Option<u64>) {
     let keeps_up = status.ready == Some(true) && !status.is_leader();
     (is_in_live_shard(status), keeps_up, status.replica.as_ref().map(|it| it.commit_index))
 }
 
 /// Either side of a split or a contradiction may hold acknowledged logs.
-fn dispute(answers: &Answers<'_>) -> Option<&'static str> {
+pub fn dispute(answers: &Answers<'_>) -> Option<&'static str> {
     let statuses = reached(answers).map(|(_, it)| it);
     let mut lineages: Vec<_> =
         statuses.filter(|it| is_in_live_shard(it)).map(Report::lineage).collect();

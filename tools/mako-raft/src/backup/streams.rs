@@ -7,8 +7,9 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use mako_raft::backup::{self, BackupFile, Stream};
+use mako_raft::backup::{self, BackupFile, Item, Reader, Replay, Stream};
 use mako_raft::helper::status::human_size;
+use mako_raft::ids::LogIndex;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const BAR_WIDTH: usize = 30;
@@ -35,7 +36,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    fn new(activity: &'static str, total_bytes: Option<u64>) -> Self {
+    pub fn new(activity: &'static str, total_bytes: Option<u64>) -> Self {
         Self {
             activity,
             bytes: 0,
@@ -56,7 +57,14 @@ impl Progress {
         format!("{activity}: {bytes} of {} [{bar:BAR_WIDTH$}]", human_size(total))
     }
 
-    fn add(&mut self, bytes: usize) {
+    pub fn add_item(&mut self, item: &Item) {
+        self.add(match item {
+            Item::Entries(entries) => entries.iter().map(|entry| entry.data.len()).sum(),
+            Item::Piece(_, bytes) => bytes.len(),
+        });
+    }
+
+    pub fn add(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
         if let Some(next_at) = self.next_at.as_mut().filter(|at| **at <= Instant::now()) {
             *next_at = Instant::now() + PROGRESS_INTERVAL;
@@ -85,6 +93,17 @@ pub fn open(path: &Path, activity: &'static str) -> Result<Input, String> {
     let file = file.map_err(|error| format!("cannot read {}: {error}", input_name(path)))?;
     let total_bytes = file.metadata().ok().filter(|it| it.is_file()).map(|it| it.len());
     Ok(Input { file, progress: Progress::new(activity, total_bytes) })
+}
+
+/// A backup that is read through the entry `end`, or else to its own end.
+pub fn open_backup(
+    path: &Path,
+    activity: &'static str,
+    end: Option<LogIndex>,
+) -> Result<Replay<'static>, String> {
+    let name = input_name(path);
+    let reader = Reader::new(open(path, activity)?).map_err(|cause| format!("{name}: {cause}"))?;
+    Ok(Replay::new(reader, name.into(), end)?)
 }
 
 impl Read for Input {

@@ -53,8 +53,9 @@ const RESCUE: &[Row] = &[
     (Cluster, "accept-loss -f ALL --yes", 0, "The cluster serves again"),
     (Both, "status -f 0.yml", 3, "The shard accepts logs"),
 ];
-/// These contact no replica.
-const OFFLINE: [&str; 6] = ["restore", "log", "config", "certs", "convert", "prepare-mako"];
+/// These contact no replica, except for the archiver. That never exits, and has its own tests.
+const OFFLINE: [&str; 7] =
+    ["archive", "restore", "log", "config", "certs", "convert", "prepare-mako"];
 
 fn run_table(scope: Scope, forwards: Forwards) {
     let shards = if scope == Cluster { 2 } else { 1 };

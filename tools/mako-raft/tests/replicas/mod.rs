@@ -115,7 +115,7 @@ impl Shard {
         )
     }
 
-    fn tool(&self, words: &[&str]) -> Command {
+    pub fn tool(&self, words: &[&str]) -> Command {
         let mut command = tool();
         command.args(words).env("XDG_RUNTIME_DIR", self.place.path());
         command

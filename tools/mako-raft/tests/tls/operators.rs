@@ -114,3 +114,19 @@ fn a_single_shard_is_operated_and_backed_up_without_control_sockets() {
     assert!(shard.command(&["log", "verify", &file]).status.success());
     shard.until(0, &["status"], &[" ago."]);
 }
+
+#[test]
+fn an_operator_for_backups_keeps_an_archive_and_can_change_nothing() {
+    replicas::be_one_if_told();
+    let shard = shard("    operators: ops\n    backup_operators: vault\n  control_socket: off\n");
+    shard.once(0, &["certs"], &["operator-vault.pem"]);
+    assert!(check(&shard, &[]).unwrap().contains("operators for backups only: vault"));
+    let _running = PROCESSES.map(|process| shard.start(process));
+    let _archiver = crate::archive::start_archiver(&shard, &["--operator", "vault"]);
+    shard.until(0, &["--operator", "vault", "status"], &[" ago."]);
+    shard.once(0, &["--operator", "vault", "backup", "-o", &shard.argument("backup")], &[]);
+    for command in ["member remove p2", "transfer --to p1", "drain -P p1", "snapshot", "check"] {
+        let words: Vec<_> = command.split(' ').chain(["--operator", "vault"]).collect();
+        shard.once(1, &words, &["may only read the status and take backups"]);
+    }
+}

@@ -1,0 +1,313 @@
+//! Restores, reports and the upkeep, on archives in which second N has confirmed entry 10 N.
+
+use std::fs::{self, File};
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use mako_raft::backup::archive::{
+    BackupName, Chain, ChainName, ConfirmedCommit, IncrementHeader, IncrementName, IncrementWriter,
+    Listing, Reason,
+};
+use mako_raft::backup::{copy, Source};
+use mako_raft::ids::{LogIndex, PartitionId};
+use mako_raft::types::backup::Holdings;
+use mako_raft::types::snapshot::Provenance;
+use raft::eraftpb::Entry;
+
+use super::directory::Subject;
+use super::run::upkeep;
+use super::time::{self, Moment};
+use super::{choose, report, Archive, Point};
+use crate::backup::directory_tests::{entry, snapshot};
+
+const HOUR_MS: u64 = 3_600_000;
+
+struct Replica(Holdings, Option<Bytes>);
+
+impl Source for Replica {
+    fn holdings(&self) -> &Holdings {
+        &self.0
+    }
+
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
+        Ok((after.0 + 1..=self.0.commit.0).map(entry).collect())
+    }
+
+    fn piece(&mut self, _: PartitionId) -> Result<Option<Bytes>, String> {
+        Ok(self.1.take())
+    }
+}
+
+fn commit(second: u64) -> ConfirmedCommit {
+    ConfirmedCommit {
+        began: second * 1_000 - 5,
+        ended: second * 1_000,
+        index: LogIndex(10 * second),
+    }
+}
+
+struct Files {
+    _place: tempfile::TempDir,
+    archive: Archive,
+}
+
+impl Files {
+    fn new() -> Self {
+        let (place, subject) =
+            (tempfile::tempdir().unwrap(), Subject { name: "a".into(), shards: None });
+        Self { archive: Archive::lock(place.path(), subject).unwrap().0, _place: place }
+    }
+
+    /// A chain with an increment for each second, and backups at some. Returns their paths.
+    fn add_chain(
+        &self,
+        number: u64,
+        seconds: RangeInclusive<u64>,
+        backups: &[u64],
+    ) -> [Vec<PathBuf>; 2] {
+        let name = ChainName { number, reason: Reason::Start, lineage: 7, id: number as u32 };
+        let (chain, start) = (Chain::new(&self.archive.path, name), *seconds.start());
+        fs::create_dir(chain.path()).unwrap();
+        let (mut increments, mut stored, mut backup) = (Vec::new(), Vec::new(), String::new());
+        for (number, second) in (1..).zip(seconds) {
+            let commits: Vec<_> = (start.max(second - 1)..=second).map(commit).collect();
+            let (after, last) = (commits[0].index, commit(second).index);
+            let numbers = (number, number);
+            let header = IncrementHeader {
+                chain: name.id,
+                lineage: 7,
+                numbers,
+                after,
+                commits,
+                backup: backup.clone(),
+            };
+            increments.push(chain.file(&IncrementName::of(&header)));
+            let file = File::create(increments.last().unwrap()).unwrap();
+            let mut writer = IncrementWriter::new(file, &header).unwrap();
+            writer.entries(&Vec::from_iter((after.0 + 1..=last.0).map(entry))).unwrap();
+            writer.finish(second).unwrap();
+            if backups.contains(&second) {
+                let (first, number) = (LogIndex(last.0 - 5), stored.len() as u64 + 1);
+                backup = BackupName { number, first, last, time: second * 1_000, chain: name.id }
+                    .to_string();
+                stored.push(chain.file(&backup));
+                let snapshot = Some(snapshot(first.0, Provenance::Clean));
+                let partitions = vec![PartitionId(0)];
+                let holdings = Holdings {
+                    lineage: 7,
+                    partitions,
+                    entries_after: first,
+                    commit: last,
+                    snapshot,
+                };
+                let file = File::create(stored.last().unwrap()).unwrap();
+                copy(&mut Replica(holdings, Some("database".into())), last, file).unwrap();
+            }
+        }
+        [increments, stored]
+    }
+
+    /// The last entry of the restored shard.
+    fn restore(&self, point: &Point) -> Result<u64, String> {
+        let (mut replay, _) =
+            choose(&self.archive, point, None).map_err(|it| it.text().to_owned())?;
+        while replay.next_item()?.is_some() {}
+        Ok(replay.summary().last.0)
+    }
+
+    fn at(&self, time: u64) -> Result<u64, String> {
+        self.restore(&Point { time: Some(Moment { time, is_relative: false }), ..Point::default() })
+    }
+
+    fn verify(&self) -> Result<String, String> {
+        report::verify(&self.archive).map_err(|it| it.text().to_owned())
+    }
+
+    fn listings(&self) -> Vec<Listing> {
+        self.archive.list().unwrap().remove(0)
+    }
+}
+
+#[track_caller]
+fn assert_nearest(refusal: Result<u64, String>, earlier: Option<u64>, later: Option<u64>) {
+    let text = refusal.unwrap_err();
+    for (word, second) in [("earlier", earlier), ("later", later)] {
+        let found = text
+            .lines()
+            .find_map(|it| it.strip_prefix(&format!("The nearest {word} time is --time ")));
+        assert_eq!(
+            found.map(|it| Moment::parse(it).unwrap().time),
+            second.map(|it| it * 1_000),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_restore_stops_at_the_last_confirmation_and_never_in_a_gap() {
+    let files = Files::new();
+    files.add_chain(1, 10..=20, &[12]);
+    files.add_chain(2, 40..=50, &[40]);
+    assert_eq!(
+        [12_000, 14_999, 15_000, 20_000].map(|it| files.at(it).unwrap()),
+        [120, 140, 150, 200]
+    );
+    assert_nearest(files.at(11_999), None, Some(12));
+    assert_nearest(files.at(20_001), Some(20), Some(40));
+    assert_nearest(files.at(50_001), Some(50), None);
+    assert_eq!(files.restore(&Point::default()), Ok(500));
+
+    let through = |entry| files.restore(&Point { entry: Some(entry), ..Point::default() });
+    assert_eq!([115, 117, 143].map(|it| through(it).unwrap()), [115, 117, 143]);
+    assert!(through(114).unwrap_err().contains("Chain 1 has the entries 115 to 200"));
+}
+
+#[test]
+fn a_time_that_the_clock_has_shown_twice_needs_a_chain() {
+    let files = Files::new();
+    files.add_chain(1, 10..=30, &[10]);
+    files.add_chain(2, 15..=20, &[15]);
+    assert!(files.at(17_000).unwrap_err().contains("--chain"));
+    let time = Some(Moment { time: 17_000, is_relative: false });
+    assert_eq!(files.restore(&Point { time, chain: vec![1], entry: None }), Ok(170));
+    assert_eq!((files.at(25_000), files.restore(&Point::default())), (Ok(250), Ok(200)));
+}
+
+#[test]
+fn a_bad_file_is_named_and_spoils_only_the_times_that_need_it() {
+    let other = Files::new();
+    let [foreign, _] = other.add_chain(2, 10..=20, &[]);
+    type Spoil<'a> = &'a dyn Fn(Vec<u8>) -> Option<Vec<u8>>;
+    let ways: [(Spoil, &str); 4] = [
+        (&|_| None, "increment 6 is missing"),
+        (&|bytes| Some(bytes[..bytes.len() - 30].to_vec()), "truncated"),
+        (&|bytes| Some([&bytes[..200], &[0xff], &bytes[201..]].concat()), "checksum"),
+        (&|_| fs::read(&foreign[5]).ok(), "another archive"),
+    ];
+    for (spoil, cause) in ways {
+        let files = Files::new();
+        let [increments, _] = files.add_chain(1, 10..=20, &[10, 18]);
+        files.verify().unwrap();
+        match spoil(fs::read(&increments[5]).unwrap()) {
+            Some(bytes) => fs::write(&increments[5], bytes).unwrap(),
+            None => fs::remove_file(&increments[5]).unwrap(),
+        }
+        let problems = files.verify().unwrap_err();
+        let is_named =
+            problems.contains(increments[5].to_str().unwrap()) || !increments[5].exists();
+        assert!(
+            problems.contains(cause) && is_named && problems.lines().count() == 1,
+            "{problems}"
+        );
+        assert_eq!((files.at(14_000), files.at(19_000)), (Ok(140), Ok(190)), "{cause}");
+        assert_nearest(files.at(16_000), Some(14), Some(18));
+    }
+}
+
+#[test]
+fn a_lost_backup_is_named_and_an_older_one_takes_its_place() {
+    for (lost, is_damaged) in [(0, false), (1, false), (2, false), (2, true)] {
+        let files = Files::new();
+        let [_, backups] = files.add_chain(1, 10..=20, &[10, 14, 18]);
+        fs::remove_file(&backups[lost]).unwrap();
+        if is_damaged {
+            fs::write(&backups[lost], "mako-raft backup 1\n").unwrap();
+        }
+        let problems = files.verify().unwrap_err();
+        assert!(
+            problems.contains(&format!("/00000{}_", lost + 1)) || problems.contains("backup 2 is")
+        );
+        assert_eq!((files.at(15_000), files.at(19_000)), (Ok(150), Ok(190)));
+    }
+}
+
+#[test]
+fn other_files_are_named_and_a_lost_marker_prevents_no_restore() {
+    let mut files = Files::new();
+    let [increments, _] = files.add_chain(1, 10..=12, &[10]);
+    fs::write(increments[0].with_file_name("notes\x1b.txt"), "").unwrap();
+    let text = files.verify().unwrap();
+    assert!(text.contains(".txt does not belong") && !text.contains('\x1b'), "{text}");
+    let stray = increments[1].to_str().unwrap().replace("00000001.increment", "00000002.increment");
+    fs::write(&stray, "").unwrap();
+    assert!(files.verify().unwrap_err().contains(&stray));
+
+    let marker = files.archive.path.join("archive.json");
+    fs::write(&marker, r#"{"format": 2}"#).unwrap();
+    assert!(Archive::open(&files.archive.path).is_err_and(|it| it.contains("later version")));
+    fs::remove_file(marker).unwrap();
+    files.archive = Archive::open(&files.archive.path).unwrap();
+    assert_eq!(files.at(12_000), Ok(120));
+}
+
+#[test]
+fn small_increments_are_merged_and_deleted_an_hour_later() {
+    let files = Files::new();
+    files.add_chain(1, 10..=629, &[10]);
+    let count_after_upkeep = |delay| {
+        upkeep::run(&files.archive.path, time::now() + delay, 0).unwrap();
+        files.verify().unwrap();
+        assert_eq!(
+            [10_000, 309_500, 310_000, 629_000].map(|it| files.at(it).unwrap()),
+            [100, 3_090, 3_100, 6_290]
+        );
+        files.listings()[0].increments().len()
+    };
+    assert_eq!([0, HOUR_MS - 60_000, HOUR_MS + 1_000].map(count_after_upkeep), [622, 622, 22]);
+}
+
+#[test]
+fn a_damaged_merge_does_not_replace_its_increments() {
+    let files = Files::new();
+    files.add_chain(1, 10..=320, &[10]);
+    let tidy = |delay| upkeep::run(&files.archive.path, time::now() + delay, 0);
+    tidy(0).unwrap();
+    let listing = files.listings().remove(0);
+    fs::write(listing.chain().file(&listing.increments()[0]), "").unwrap();
+    assert_eq!(files.at(200_000), Ok(2_000));
+    assert!(tidy(2 * HOUR_MS).is_err() && tidy(0).is_ok() && files.verify().is_ok());
+}
+
+#[test]
+fn the_retention_keeps_every_time_in_its_period_and_the_last_backup() {
+    let files = Files::new();
+    files.add_chain(1, 10..=15, &[10]);
+    files.add_chain(2, 20..=28, &[20, 23, 26]);
+    for (cutoff, oldest) in [(9, 10), (19, 10), (22, 20), (25, 23), (1_000, 26)] {
+        upkeep::run(&files.archive.path, 0, cutoff * 1_000).unwrap();
+        files.verify().unwrap();
+        assert_nearest(files.at(1), None, Some(oldest));
+        assert_eq!(files.at(28_000), Ok(280));
+    }
+    assert_eq!(files.listings()[0].increments().len(), 3);
+}
+
+#[test]
+fn the_retention_deletes_nothing_in_favour_of_a_damaged_backup() {
+    let files = Files::new();
+    let [_, backups] = files.add_chain(1, 10..=18, &[10, 15]);
+    fs::write(&backups[1], "").unwrap();
+    assert!(upkeep::run(&files.archive.path, 0, u64::MAX).is_err());
+    assert_eq!((files.at(11_000), files.at(18_000)), (Ok(110), Ok(180)));
+}
+
+#[test]
+fn the_status_and_the_metrics_follow_what_can_be_restored() {
+    let (files, now) = (Files::new(), time::now() / 1_000);
+    let status = || report::status(&files.archive, std::time::Duration::from_secs(180));
+    assert_eq!(status().unwrap_err().status(), 3);
+    files.add_chain(1, now - 600..=now - 599, &[now - 600]);
+    files.add_chain(2, now - 9..=now - 8, &[]);
+    assert!(status().unwrap_err().text().contains("fallen behind"));
+    files.add_chain(3, now - 2..=now - 1, &[now - 2]);
+    assert!(status().unwrap().contains("Gaps in the last day: 1"));
+    let metrics = report::metrics(&files.archive).unwrap();
+    assert!(
+        metrics.contains(&format!("_seconds{{archive=\"a\",shard_number=\"0\"}} {}\n", now - 1))
+    );
+    let alerts = include_str!("../../../prometheus/alerts.yml");
+    let words = alerts.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+    let names: Vec<_> = words.filter(|it| it.starts_with("mako_raft_archive_")).collect();
+    assert!(!names.is_empty() && names.iter().all(|it| metrics.contains(&format!("\n{it}{{"))));
+}
