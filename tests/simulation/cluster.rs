@@ -293,6 +293,48 @@ fn an_epoch_ends_if_a_leader_is_lost_after_its_planned_seal() -> Checked {
 }
 
 #[test]
+fn a_transfer_drops_nothing_in_a_shard_whose_queues_outlast_the_pause_timeout() -> Checked {
+    transfer_behind_long_queues(0)
+}
+
+pub fn transfer_behind_long_queues(seed: u64) -> Checked {
+    let mut plan = bank(seed, &[Feature::Cluster, Feature::Undo, Feature::Disks]);
+    (plan.shards, plan.timing.pause_timeout_ms) = (2, 300);
+    (plan.load.gap_us, plan.load.log_bytes) = (2_000, 1_000);
+    (plan.limits.outbox_bytes, plan.limits.queue_bytes) = (2 << 10, 1 << 20);
+    (plan.limits.window_min_bytes, plan.limits.message_bytes) = (4 << 10, 4 << 10);
+    let mut world = serving(plan)?;
+    world.run_ms(3_000)?;
+    assert_eq!([0, 1].map(|it| world.executing(it)), [Some(0), Some(3)]);
+    world.network.lines[3].nanos_per_byte = 3_000;
+    world.run_ms(300)?;
+    let (lost, began_us) = (world.count(Count::Lost), world.now());
+    operator::prefer(&mut world, 0, Some(1));
+    world.expect("leadership moves", |it| it.executing(0) == Some(1))?;
+    ensure(world.count(Count::Lost) == lost, "a transfer loses nothing", String::new)?;
+    assert!(world.now() - began_us > 1_000_000, "the queues were not full");
+    Ok(())
+}
+
+#[test]
+fn a_cluster_is_restored_to_any_time_around_the_end_of_an_epoch() -> Checked {
+    let (mut restored, mut shortened) = (0, 0);
+    for seed in 0..24 {
+        let mut world = gathered(seed, &[Feature::Disks, Feature::Archive])?;
+        match seed % 3 {
+            0 => world.after(seed * 20_000, |world| _ = operator::prefer(world, 0, Some(1))),
+            1 => world.after(seed * 20_000, |world| world.kill(0, "crash")),
+            _ => {}
+        }
+        restored += u64::from(operator::backup::back_up_and_restore(&mut world, 1)?);
+        shortened += world.count(Count::ClusterCutShortened);
+        finish(&mut world)?;
+    }
+    assert!(restored >= 16 && shortened >= 8, "{restored} restores, {shortened} shortened");
+    Ok(())
+}
+
+#[test]
 fn a_leader_saves_only_what_every_shard_keeps() -> Checked {
     (0..4).try_for_each(save_ahead_of_another_shard)
 }

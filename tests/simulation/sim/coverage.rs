@@ -104,6 +104,8 @@ table! {
         PlannedSeal "planned seals",
         FaultInEpochChange "faults during a change of epoch",
         ClusterRestored "restores of a cluster",
+        ClusterCutShortened "shards that a restore to a time has cut short",
+        PositionCompared "positions of a restore compared with a snapshot",
         LossAccepted "accepted losses",
         PromiseTested "replicas taken away with permission",
         CoreTested "working cores that served",

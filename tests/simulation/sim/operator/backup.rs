@@ -1,9 +1,10 @@
 //! Real backup files, their restore to a simulated disk, and the loss of a whole shard.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use mako_raft::backup::{self, Item, Reader, Source};
+use mako_raft::backup::{self, Item, Position, Reader, Replay, Source};
 use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, RunId};
 use mako_raft::replica::control::Control;
 use mako_raft::replica::lineage::{Lineage, Member};
@@ -22,6 +23,7 @@ use crate::sim::checks::snapshots::has_adopted;
 use crate::sim::checks::{ensure, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::Struck;
+use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::files::render;
@@ -63,6 +65,8 @@ impl Source for ProcessSource<'_> {
 pub struct Backup {
     file: Vec<u8>,
     lineage: u64,
+    /// The entry at which a restore stops.
+    end: LogIndex,
     /// What a shard that is restored from it must contain.
     slots: Vec<u64>,
     settled: Settled,
@@ -84,9 +88,50 @@ impl Backup {
         (last.0 > 0).then(|| Self {
             file,
             lineage,
+            end: last,
             slots,
             settled: world.cx.shards[shard].audit.settled().through(last),
         })
+    }
+
+    pub fn lineage(&self) -> u64 {
+        self.lineage
+    }
+
+    /// The entries at which a restore can stop.
+    pub fn points(&self) -> RangeInclusive<u64> {
+        self.replay().summary().first_point().0..=self.end.0
+    }
+
+    /// The position before its entries, and those.
+    pub fn contents(&self) -> (Position, Vec<Entry>) {
+        let (mut replay, mut entries) = (self.replay(), Vec::new());
+        while let Some(item) = replay.next_item().expect("the backup is intact") {
+            if let Item::Entries(batch) = item {
+                entries.extend(batch);
+            }
+        }
+        (replay.start(), entries)
+    }
+
+    /// The same backup for a restore that stops at `end`, and must contain `settled`.
+    pub fn through(&self, end: LogIndex, settled: Settled) -> Self {
+        let mut shorter = Self { end, settled, ..self.clone() };
+        let (mut position, entries) = shorter.contents();
+        entries.iter().for_each(|entry| position.advance(entry));
+        // A restore drops the logs above the watermark, although the old shard has delivered them.
+        let keeps_all = position.timestamps().is_empty();
+        let partitions = self.replay().summary().holdings.partitions.clone();
+        for (partition, slot) in partitions.into_iter().zip(&mut shorter.slots) {
+            let last = position.next_slot(partition).0 - 1;
+            *slot = if keeps_all { last.min(*slot) } else { 0 };
+        }
+        shorter
+    }
+
+    fn replay(&self) -> Replay<'_> {
+        let reader = Reader::new(&self.file[..]).expect("the backup is intact");
+        Replay::new(reader, "backup".into(), Some(self.end)).expect("it can stop there")
     }
 
     /// `mako-raft restore` on an empty machine, which gets a data directory if it had none.
@@ -114,7 +159,7 @@ impl Backup {
         process: ProcessId,
         cx: &mut Context,
     ) -> Result<Disk, String> {
-        let mut reader = Reader::new(&self.file[..])?;
+        let mut reader = self.replay();
         let (mut entries, mut pieces) = (Vec::new(), Vec::new());
         while let Some(item) = reader.next_item()? {
             match item {
@@ -179,6 +224,7 @@ fn has_takeover_after_logs(entries: &[Entry]) -> bool {
 /// Backs up every shard, lets it run for a moment, wipes it, and restores it.
 pub fn back_up_and_restore(world: &mut World, source: MachineId) -> Struck {
     let backups = match world.cx.plan.shards {
+        _ if world.cx.plan.has(Feature::Archive) => super::archive::choose_point(world, source)?,
         1 => Backup::take(world, source, None).map(|it| vec![it]),
         _ => back_up_cluster(world)?,
     };

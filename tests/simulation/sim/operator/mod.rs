@@ -2,10 +2,11 @@
 //!
 //! - `status.rs`: what `mako-raft status` and its guard answer
 //! - `members.rs`, `moving.rs`, `software.rs`: changes of members by command or by files, and upgrades
-//! - `rescue.rs`, `backup.rs`: `force-new-cluster`, restores and `accept-loss`
+//! - `rescue.rs`, `backup.rs`, `archive.rs`: `force-new-cluster`, restores and `accept-loss`
 //! - `histories.rs`: the choice between contradicting histories
 //! - `careless.rs`: the same commands in any order, and with any files
 
+pub mod archive;
 pub mod backup;
 pub mod careless;
 pub mod histories;

@@ -67,6 +67,8 @@ table! {
         LastingFaults "lasting-faults" => often(200).rule(|it| only_if(!it.has_any(&[Planned, Reckless]))),
         /// A replica is taken away when the status or a guard allows it.
         TakeAway "take-away" => often(250).rule(|it| only_if(!it.has_any(&[Planned, Reckless]))),
+        /// A restore stops at any entry, or in a cluster at one time.
+        Archive "archive" => often(500),
         /// Two to four shards, whose transactions span them.
         Cluster "cluster" => often(120).rule(|it| only_if(!it.has(Reckless))).apply(|plan, random| {
             plan.shards = random.pick(&[2, 2, 2, 2, 3, 3, 4]);
