@@ -6,7 +6,7 @@
 #   scripts/bench.sh --report               regenerates the page, and prints the goals and all cells between regions
 #   scripts/bench.sh --stale                lists the saved results that predate a change to the library
 #   scripts/bench.sh --tls                  compares the library's TLS record layer with that of rustls
-#   scripts/bench.sh --service [OPTION]...  measures small logs on a Shard host, and its failover under overload
+#   scripts/bench.sh --service [OPTION]...  measures small logs on a Shard host, its failover under overload, or an archive
 #   scripts/bench.sh --against COMMIT [OPTION]...
 #                                           compares the work tree with a commit in interleaved runs (options of
 #                                           `mako-raft-bench compare`); fails on a regression. --short screens one cell of each kind
@@ -42,8 +42,8 @@ export PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
 target=${CARGO_TARGET_DIR:-$root_dir/target}
 bench=$target/release/mako-raft-bench
 
-build_bench() { # DIRECTORY TARGET
-  (cd "$1" && CARGO_TARGET_DIR=$2 cargo build --locked --quiet --release --workspace --bin mako-raft-bench)
+build_bench() { # DIRECTORY TARGET [OPTION OF CARGO]...
+  (cd "$1" && CARGO_TARGET_DIR=$2 cargo build --locked --quiet --release --workspace --bin mako-raft-bench "${@:3}")
 }
 
 # tools/library builds the shared library. With --workspace its dependencies have the same features as in the
@@ -148,7 +148,7 @@ case "${1-}" in
   -h | --help) sed -n '2,/^[^#]/ { s/^# \{0,1\}//p }' "$root_dir/scripts/bench.sh" ;;
   --long) wrong_line "--long was removed; scripts/soak.sh --volume and --kv-endurance check memory use under prolonged load" ;;
   --tls) build_bench . "$target" && exec "$bench" tls "${@:2}" ;;
-  --service) build_bench . "$target" && exec "$bench" service "${@:2}" ;;
+  --service) build_bench . "$target" --bin mako-raft && exec "$bench" service "${@:2}" ;;
   --wan) wan "${@:2}" ;;
   --stale) build_bench . "$target" && exec "$bench" stale "${@:2}" ;;
   --report) build_bench . "$target" && exec "$bench" report docs "${@:2}" ;;

@@ -88,7 +88,7 @@ full_tier() {
     configure_tests library -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_LIBRARY_ONLY=ON &&
       build_targets c_abi_test thread_local_destructors unreplayed_freed'
   need_tools chromium chromedriver=chromium-driver openssl curl lintian dpkg-shlibdeps=dpkg-dev man=man-db groff=groff-base \
-    systemd-analyze=systemd python3 pkg-config
+    systemd-analyze=systemd python3 pkg-config rclone
   need_kv_tools
   need_etcd_tools
   need_promtool

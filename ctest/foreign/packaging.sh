@@ -47,10 +47,13 @@ manual_page() {
 systemd_unit() {
   need systemd-analyze
   # The program must exist. Unknown keys are only reported, so any message about the unit is a failure.
-  local unit=$work/mako-raft-replica@p1.service said
-  sed -E "s|^(Exec[A-Za-z]*=-?)[^ ]*|\1$BASH|" "$source/examples/mako-raft-replica@.service" >"$unit"
-  said=$(systemd-analyze verify --man=no "$unit" 2>&1) || fail "$said"
-  [[ $said != *mako-raft-replica* ]] || fail "$said"
+  local kind unit said
+  for kind in replica archive; do
+    unit=$work/mako-raft-$kind@p1.service
+    sed -E "s|^(Exec[A-Za-z]*=-?)[^ ]*|\1$BASH|" "$source/examples/mako-raft-$kind@.service" >"$unit"
+    said=$(systemd-analyze verify --man=no "$unit" 2>&1) || fail "$said"
+    [[ $said != *mako-raft-$kind* ]] || fail "$said"
+  done
 }
 
 debian_package() {

@@ -26,3 +26,4 @@ endforeach()
 
 # This test idles for 25 s, so it starts first and overlaps with the others.
 set_tests_properties(snapshots.a_source_whose_save_hangs_is_replaced PROPERTIES COST 1000)
+set_tests_properties(shards.twenty_restores_of_a_cluster_to_a_time_conserve_money PROPERTIES TIMEOUT 600 COST 90)

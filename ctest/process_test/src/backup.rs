@@ -150,14 +150,25 @@ impl Bank {
     /// Restores the last backup at other addresses.
     #[track_caller]
     pub fn audit(&self, before: &[Acknowledged]) {
+        self.audit_restore(&self.shards[0].path(FILE).display().to_string(), |_| before);
+    }
+
+    /// The same for any arguments. From the command's output, `required` finds what must be there.
+    #[track_caller]
+    pub fn audit_restore<'a>(
+        &self,
+        arguments: &str,
+        required: impl Fn(&str) -> &'a [Acknowledged],
+    ) {
         let (plan, count) = (self.plan.clone().replicas(1), self.shards.len() as u16);
         let mut copy = match count {
             1 => Shards::create_alone(&plan.elsewhere()),
             _ => Shards::create_beside(&plan, count..2 * count, "copy"),
         };
         let restore = "restore -f shard.yml -P localhost -r localhost.data --rename";
+        let mut before = &[][..];
         for shard in copy.iter_mut() {
-            shard.tool(0, &format!("{restore} {}", self.shards[0].path(FILE).display()), 0);
+            before = required(&shard.tool(0, &format!("{restore} {arguments}"), 0));
             shard.start_on_disk(0);
         }
         assert_eq!(copy.settle(), copy.money(), "the backup does not conserve money");

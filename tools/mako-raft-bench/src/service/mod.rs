@@ -1,7 +1,9 @@
 //! An ordinary service: three processes with a `Shard` host, one partition and logs of 100 bytes.
 //!
 //! `replica.rs` is one of those processes, and also generates the load while it leads.
+//! `archive.rs` measures an archiver beside them.
 
+mod archive;
 mod replica;
 
 use std::io::{BufRead, BufReader};
@@ -29,6 +31,8 @@ enum Cell {
     SmallLogs,
     /// Kills the leader while clients offer ten times what apply can do, at 1 ms for each log
     OverloadFailover,
+    /// Writes logs of 64 KB at --rate, with and without an archiver; needs --durable
+    Archive,
 }
 
 #[derive(Args, Debug)]
@@ -45,6 +49,9 @@ pub struct ServiceOptions {
     /// Gives the replicas data directories under this directory
     #[arg(long, value_name = "DIR")]
     durable: Option<PathBuf>,
+    /// The load of the cell archive, which should be a third of the cell bare between regions
+    #[arg(long, value_name = "MB_PER_S", default_value_t = 136, value_parser = value_parser!(u16).range(1..))]
+    rate: u16,
 }
 
 /// Prints each run, and the medians. A missed goal is not an error.
@@ -52,6 +59,7 @@ pub fn run(options: &ServiceOptions) -> Result<(), String> {
     options.cells.iter().try_for_each(|cell| match cell {
         Cell::SmallLogs => small_logs(options),
         Cell::OverloadFailover => overload_failover(options),
+        Cell::Archive => archive::run(options),
     })
 }
 
@@ -121,7 +129,13 @@ impl Replicas {
             (mpsc::channel(), Scratch::new(options.durable.as_deref())?);
         let mut replicas = Self { processes: Vec::new(), lines, killed: None, scratch };
         let (file, mut settings) = (replicas.scratch.path().join("shard.yml"), settings.to_vec());
-        settings.extend([("log_memory_bytes", "256MiB".into()), ("control_socket", "off".into())]);
+        let socket = format!("{:?}", replicas.scratch.path().join("{process}.socket"));
+        let socket = if options.cells.iter().any(|it| matches!(it, Cell::Archive)) {
+            socket
+        } else {
+            "off".into()
+        };
+        settings.extend([("log_memory_bytes", "256MiB".into()), ("control_socket", socket)]);
         fs::write(&file, shard_file::text(1, &settings)?)
             .map_err(|error| format!("{}: {error}", file.display()))?;
         for (number, name) in PROCESSES.into_iter().enumerate() {

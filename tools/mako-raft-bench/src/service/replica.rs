@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use crate::clock::{now_ns, sleep_until};
 use crate::figures::json;
 
-const LOG: [u8; 100] = [b'x'; 100];
 const PROGRESS_NS: u64 = 100_000_000;
 
 #[derive(Args, Debug)]
@@ -27,6 +26,9 @@ pub struct ReplicaOptions {
     /// The logs offered in each second; 0 for no limit
     #[arg(long, default_value_t = 0)]
     rate: u64,
+    /// The length of each log
+    #[arg(long, default_value_t = 100)]
+    log_bytes: usize,
     /// The most logs without an outcome
     #[arg(long)]
     outstanding: Option<usize>,
@@ -89,10 +91,11 @@ pub fn run(options: &ReplicaOptions) -> Result<(), String> {
 fn lead(shard: &Shard, options: &ReplicaOptions) -> Result<(), Error> {
     shard.wait_until(Duration::MAX, |state| state.is_leader)?;
     let (mut due_ns, mut receipts) = (now_ns(), VecDeque::new());
+    let log = vec![b'x'; options.log_bytes];
     loop {
-        let receipt = match shard.try_submit(0, &LOG) {
+        let receipt = match shard.try_submit(0, &log) {
             Err(Error::QueueFull(_)) => {
-                shard.watch_queue(0, LOG.len()).wait()?;
+                shard.watch_queue(0, log.len()).wait()?;
                 continue;
             }
             result => result?,

@@ -1,5 +1,6 @@
 //! The tests of a cluster of shards of the bank. [`crate::shards::Shards::audit`] has the invariants.
 
+mod archive;
 mod backups;
 mod failures;
 mod identity;
@@ -10,7 +11,15 @@ mod remote;
 use super::snapshots::Case;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    [backups::CASES, failures::CASES, identity::CASES, links::CASES, operator::CASES, remote::CASES]
-        .into_iter()
-        .flatten()
+    [
+        archive::CASES,
+        backups::CASES,
+        failures::CASES,
+        identity::CASES,
+        links::CASES,
+        operator::CASES,
+        remote::CASES,
+    ]
+    .into_iter()
+    .flatten()
 }
