@@ -284,7 +284,9 @@ impl Source for DirectorySource {
     }
 
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
-        self.history.read(after).map_err(|error| cause(&self.lease, error))
+        let mut entries = self.history.read(after).map_err(|error| cause(&self.lease, error))?;
+        entries.retain(|entry| entry.index <= self.holdings.commit.0);
+        Ok(entries)
     }
 
     fn release_through(&mut self, last: LogIndex) {

@@ -32,9 +32,13 @@ pub struct Listing {
     increments: Vec<IncrementName>,
     foreign: Vec<PathBuf>,
     unknown: Vec<PathBuf>,
+    is_expiring: bool,
 }
 
 impl Listing {
+    /// A chain has an empty file of this name while the retention deletes its oldest files.
+    pub const EXPIRING: &str = "EXPIRING";
+
     /// Lists all files.
     pub fn of(chain: Chain) -> Result<Self, String> {
         Self::of_recent(chain, u64::MAX)
@@ -43,7 +47,7 @@ impl Listing {
     /// Keeps only the increments with the last `count` numbers, so that its memory is bounded.
     pub fn of_recent(chain: Chain, count: u64) -> Result<Self, String> {
         let (mut backups, mut increments, mut newest) = (Vec::new(), Vec::new(), 0);
-        let (mut foreign, mut unknown) = (Vec::new(), Vec::new());
+        let (mut foreign, mut unknown, mut is_expiring) = (Vec::new(), Vec::new(), false);
         let trim = |increments: &mut Vec<IncrementName>, newest: u64| {
             increments.retain(|it| newest - it.numbers.1 < count);
         };
@@ -62,12 +66,13 @@ impl Listing {
             }
             Ok(FileName::Backup(it)) => note(&mut foreign, chain.file(&it)),
             Ok(FileName::Increment(it)) => note(&mut foreign, chain.file(&it)),
+            Err(name) if name == Self::EXPIRING => is_expiring = true,
             Err(name) => note(&mut unknown, chain.path().join(name)),
         })?;
         trim(&mut increments, newest);
         backups.sort_by_key(|it| it.number);
         increments.sort_unstable_by_key(|it| (it.numbers.0, Reverse((it.numbers.1, it.to))));
-        Ok(Self { chain, backups, increments, foreign, unknown })
+        Ok(Self { chain, backups, increments, foreign, unknown, is_expiring })
     }
 
     /// Its directory.
@@ -93,6 +98,11 @@ impl Listing {
             reached = it.numbers.1.max(reached);
             is_new
         })
+    }
+
+    /// The latest time that any of its files has recorded.
+    pub fn end(&self) -> Option<u64> {
+        self.sequence().last().map(|it| it.to).max(self.backups.last().map(|it| it.time))
     }
 
     /// Some of the files whose names are those of another chain. They are never read.
@@ -210,8 +220,14 @@ impl Listing {
             }
             reached = name.numbers.1;
         }
+        let last = self.sequence().last();
+        if self.end() > last.map(|it| it.to) {
+            let place = self.chain.path().display();
+            missing.push(format!("{place}: the increments from {} on are missing", reached + 1));
+        }
         // Only the increments tell of a backup before the oldest, or after the newest.
-        for name in [self.sequence().filter(|it| is_expired(it)).last(), self.sequence().last()] {
+        let last_expired = self.sequence().filter(|it| is_expired(it) && !self.is_expiring).last();
+        for name in [last_expired, last] {
             let Some(Ok(reader)) = name.map(|it| self.chain.open_increment(it)) else { continue };
             match FileName::parse(&reader.header().backup) {
                 Some(FileName::Backup(it)) if !self.backups.contains(&it) => {

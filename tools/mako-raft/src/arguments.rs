@@ -478,7 +478,7 @@ pub struct Show {
     /// Prints only the entries with a log that contains this text, from the first on
     #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub find: Option<String>,
-    /// The chain of an archive; by default, the newest
+    /// The chain of an archive; by default, the newest, or with --find all of them
     #[arg(long, value_name = "NUMBER")]
     pub chain: Option<u64>,
     /// The number of entries to print

@@ -39,12 +39,12 @@ fn an_entry_is_found_and_restored_from_a_directory_a_backup_and_an_archive() {
         let restore = ["restore", "-P", "p1", "-r", &restored, source, "--entry"];
         shard.once(1, &[&restore[..], &["99999999"]].concat(), &["entr"]);
         assert!(!fs::exists(&restored).unwrap());
-        shard.once(0, &[&restore[..], &[entry]].concat(), &[&format!("through entry {entry},")]);
+        shard.once(0, &[&restore[..], &[entry]].concat(), &[&format!("through entry {entry}")]);
         shard.expect(0, &["log", "show", &restored, "--count", "1"], &found);
     }
     shard.expect(0, &["log", "verify", &archive], "files are intact");
     let restore = ["restore", "-P", "p1", "-r", &shard.argument("unused"), "--time", "1s ago"];
-    shard.once(2, &[&restore[..], &[&backup]].concat(), &["need an archive"]);
+    shard.once(1, &[&restore[..], &[&backup]].concat(), &["is not an archive"]);
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn a_point_before_the_snapshot_is_refused() {
     let restore = |source| ["restore", "-P", "p1", "-r", &restored, "--entry", "5", source];
     shard.once(1, &restore(&backup), &["cannot stop at entry 5"]);
     // The directory still has the entries from the first on.
-    shard.once(0, &restore(&shard.argument("p1")), &["through entry 5,", "no snapshot"]);
+    shard.once(0, &restore(&shard.argument("p1")), &["through entry 5:", "no snapshot"]);
 }
 
 #[test]

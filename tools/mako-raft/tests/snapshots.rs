@@ -118,6 +118,8 @@ fn diverged_replicas_are_reported_and_a_database_is_adopted_once_no_source_is_le
     shard.once(0, &["backup", "-P", "p2", "-o", &backup], &["a snapshot of 100.0 kB"]);
     shard.once(0, &["restore", "-P", "p2", "-r", &restored, &backup], &[]);
     shard.expect(0, &["log", "verify", &restored], "intact");
+    let earlier = ["restore", "-P", "p2", "-r", &shard.argument("earlier"), "--entry", "2", &data];
+    shard.once(0, &earlier, &["through entry 2: no snapshot"]);
 }
 
 #[test]

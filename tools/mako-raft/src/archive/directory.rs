@@ -45,9 +45,13 @@ impl Archive {
 
     /// A restore must not depend on the marker, so the directories can stand in for it.
     pub fn open(path: &Path) -> Result<Self, String> {
-        fs::read_dir(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         if !Self::is_one(path) {
-            return Err(format!("{} is not an archive", path.display()));
+            return Err(match fs::read_dir(path) {
+                Err(error) if error.kind() != ErrorKind::NotADirectory => {
+                    format!("cannot read {}: {error}", path.display())
+                }
+                _ => format!("{} is not an archive", path.display()),
+            });
         }
         let subject = read_marker(path)?.unwrap_or_else(|cause| {
             // One shard of a cluster has none.

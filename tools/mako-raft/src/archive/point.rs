@@ -63,7 +63,7 @@ pub fn choose(
         (None, None) => {
             let listing = listing_for(&shards[0], None, chains.first().copied())?;
             chains = vec![listing.chain().name().number];
-            Goal::Time(listing.sequence().last().map_or(0, |it| it.to))
+            Goal::Time(listing.end().unwrap_or(0))
         }
     };
     let (own, mut is_too_early) = (place.map_or(0, |it| it.shard.into()), false);

@@ -104,7 +104,7 @@ pub fn metrics(archive: &Archive) -> Result<String, String> {
 
 /// A chain that was begun but never written does not count.
 pub fn newest_chain(chains: &[Listing]) -> Option<&Listing> {
-    chains.iter().rfind(|it| !it.increments().is_empty())
+    chains.iter().rfind(|it| it.end().is_some())
 }
 
 /// The periods that every shard has, ordered by their ends.
@@ -135,6 +135,12 @@ fn recent_gaps(chains: &[Listing], now: u64) -> usize {
 
 fn problems_of_names(shards: &[Vec<Listing>]) -> Vec<String> {
     let mut problems = Vec::new();
+    for pair in shards.iter().flat_map(|chains| chains.windows(2)) {
+        let [earlier, later] = [0, 1].map(|at| pair[at].chain());
+        if later.name().number > earlier.name().number + 1 {
+            problems.push(format!("the chain before {} is missing", later.path().display()));
+        }
+    }
     for listing in shards.iter().flatten() {
         problems.extend(listing.missing());
         for path in listing.foreign() {

@@ -246,7 +246,7 @@ fn small_increments_are_merged_and_deleted_an_hour_later() {
     let files = Files::new();
     files.add_chain(1, 10..=629, &[10]);
     let count_after_upkeep = |delay| {
-        upkeep::run(&files.archive.path, time::now() + delay, 0).unwrap();
+        upkeep::run(&files.archive.path, time::now() + delay, u64::MAX).unwrap();
         files.verify().unwrap();
         assert_eq!(
             [10_000, 309_500, 310_000, 629_000].map(|it| files.at(it).unwrap()),
@@ -261,7 +261,7 @@ fn small_increments_are_merged_and_deleted_an_hour_later() {
 fn a_damaged_merge_does_not_replace_its_increments() {
     let files = Files::new();
     files.add_chain(1, 10..=320, &[10]);
-    let tidy = |delay| upkeep::run(&files.archive.path, time::now() + delay, 0);
+    let tidy = |delay| upkeep::run(&files.archive.path, time::now() + delay, u64::MAX);
     tidy(0).unwrap();
     let listing = files.listings().remove(0);
     fs::write(listing.chain().file(&listing.increments()[0]), "").unwrap();
@@ -274,8 +274,8 @@ fn the_retention_keeps_every_time_in_its_period_and_the_last_backup() {
     let files = Files::new();
     files.add_chain(1, 10..=15, &[10]);
     files.add_chain(2, 20..=28, &[20, 23, 26]);
-    for (cutoff, oldest) in [(9, 10), (19, 10), (22, 20), (25, 23), (1_000, 26)] {
-        upkeep::run(&files.archive.path, 0, cutoff * 1_000).unwrap();
+    for (keep, oldest) in [(19, 10), (9, 10), (6, 20), (3, 23), (1, 26)] {
+        upkeep::run(&files.archive.path, 28_000, keep * 1_000).unwrap();
         files.verify().unwrap();
         assert_nearest(files.at(1), None, Some(oldest));
         assert_eq!(files.at(28_000), Ok(280));
@@ -288,8 +288,59 @@ fn the_retention_deletes_nothing_in_favour_of_a_damaged_backup() {
     let files = Files::new();
     let [_, backups] = files.add_chain(1, 10..=18, &[10, 15]);
     fs::write(&backups[1], "").unwrap();
-    assert!(upkeep::run(&files.archive.path, 0, u64::MAX).is_err());
+    assert!(upkeep::run(&files.archive.path, 18_000, 1_000).is_err());
     assert_eq!((files.at(11_000), files.at(18_000)), (Ok(110), Ok(180)));
+}
+
+#[test]
+fn a_clock_that_jumps_neither_empties_the_archive_nor_stops_its_retention() {
+    const DAY: u64 = 86_400;
+    let files = Files::new();
+    let chains_at = |second: u64, days: u64| {
+        upkeep::run(&files.archive.path, second * 1_000, days * DAY * 1_000).unwrap();
+        files.listings().iter().map(|it| it.chain().name().number).collect::<Vec<_>>()
+    };
+    let add = |number, day| files.add_chain(number, day * DAY..=day * DAY + 1, &[day * DAY]);
+    for (number, day) in [(1, 10), (2, 11), (3, 12), (4, 400)] {
+        add(number, day);
+    }
+    assert_eq!(chains_at(400 * DAY + 1, 3), [1, 2, 3, 4]);
+    for (number, day) in [(5, 13), (6, 14), (7, 15), (8, 16)] {
+        add(number, day);
+    }
+    assert_eq!(chains_at(16 * DAY + 1, 3), [5, 6, 7, 8]);
+    add(9, 2);
+    assert_eq!(chains_at(16 * DAY + 2, 1), [8, 9]);
+}
+
+#[test]
+fn a_copy_without_its_last_increments_or_a_whole_chain_is_not_called_intact() {
+    let files = Files::new();
+    files.add_chain(1, 10..=12, &[10]);
+    let [increments, _] = files.add_chain(3, 20..=22, &[22]);
+    increments.iter().for_each(|it| fs::remove_file(it).unwrap());
+    let problems = files.verify().unwrap_err();
+    assert!(problems.contains("the chain before") && problems.contains("from 1 on"), "{problems}");
+    assert_nearest(files.restore(&Point::default()), Some(12), None);
+}
+
+#[test]
+fn an_interrupted_deletion_raises_no_alarm_and_loses_nothing() {
+    let files = Files::new();
+    let [increments, backups] = files.add_chain(1, 10..=320, &[10, 15]);
+    fs::write(backups[0].with_file_name(Listing::EXPIRING), "").unwrap();
+    [&backups[0], &increments[2]].into_iter().for_each(|it| fs::remove_file(it).unwrap());
+    files.verify().unwrap();
+    upkeep::run(&files.archive.path, 320_000, 1_000).unwrap();
+    assert!(!increments[0].exists() && files.verify().is_ok());
+
+    // The merged file cannot be read for a while, after some of its increments have been deleted.
+    let listing = files.listings().remove(0);
+    let merged = listing.chain().file(&listing.increments()[0]);
+    let bytes = fs::read(&merged).unwrap();
+    fs::remove_file(&increments[100]).and_then(|()| fs::write(&merged, "")).unwrap();
+    assert!(upkeep::run(&files.archive.path, time::now() + 2 * HOUR_MS, u64::MAX).is_err());
+    assert!(merged.exists() && fs::write(&merged, bytes).is_ok() && files.verify().is_ok());
 }
 
 #[test]

@@ -64,6 +64,11 @@ fn examine(path: &Path) -> Result<Contents, String> {
 }
 
 fn describe(summary: &Summary) -> String {
+    let age = format!(", {} old", human_age(summary.age_seconds()));
+    format!("backup of {}", describe_state(summary, &age))
+}
+
+fn describe_state(summary: &Summary, age: &str) -> String {
     let snapshot = match &summary.holdings.snapshot {
         Some(it) => {
             let caveat = match it.start.provenance {
@@ -76,10 +81,9 @@ fn describe(summary: &Summary) -> String {
     };
     let shard = summary.shard_name.as_ref().map_or(String::new(), |it| format!("shard {it}, "));
     format!(
-        "backup of {shard}lineage {:016x} through entry {}, {} old: {snapshot}, {} of entries",
+        "{shard}lineage {:016x} through entry {}{age}: {snapshot}, {} of entries",
         summary.holdings.lineage,
         summary.last,
-        human_age(summary.age_seconds()),
         human_size(summary.entry_bytes())
     )
 }

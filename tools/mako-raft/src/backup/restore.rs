@@ -57,7 +57,7 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let ours = cluster.map_err(|error| Unfinished::Arguments(error.to_string()))?.map(|it| it.1);
     check_empty(data_dir)?;
     let Input { replay, note, mut progress, is_cut_alone } = open_input(arguments, ours.as_ref())?;
-    let name = replay.file().display().to_string();
+    let (name, is_one_file) = (replay.file().display().to_string(), progress.is_none());
     let in_backup = |cause| format!("{name}: {cause}");
     check_partitions(&replay.summary().holdings.partitions, &options).map_err(in_backup)?;
     let names = replay.summary().shard_name.as_ref().zip(settings.shard_name.as_ref());
@@ -94,9 +94,15 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     }
     staging.commit(&disk::group_directory(data_dir, group.id))?;
 
-    let (summary, name, place) = (super::describe(&summary), &process.name, data_dir.display());
+    // An archive or a directory has no single age.
+    let summary = if is_one_file {
+        format!("a {}", super::describe(&summary))
+    } else {
+        super::describe_state(&summary, "")
+    };
+    let (name, place) = (&process.name, data_dir.display());
     let mut text =
-        format!("Restored a {summary}.\n{note}Start {name} with the data directory {place}.\n");
+        format!("Restored {summary}.\n{note}Start {name} with the data directory {place}.\n");
     let others = topology.processes.iter().filter(|other| other.id != process.id);
     if others.clone().any(|other| other.role == Role::Voter) {
         text += &format!(
@@ -123,16 +129,10 @@ fn open_input(arguments: &Restore, place: Option<&Place>) -> Result<Input, Unfin
     let (path, Point { time, entry, chain }) = (&arguments.backup, &arguments.point);
     let (is_file, end) = (streams::is_standard(path) || !path.is_dir(), entry.map(LogIndex));
     let progress = || Some(Progress::new("restoring", None));
-    if !is_file && Archive::is_one(path) && arguments.epoch.is_none() {
+    let needs_archive = time.is_some() || !chain.is_empty();
+    if needs_archive || !is_file && Archive::is_one(path) && arguments.epoch.is_none() {
         let (replay, note) = archive::choose(&Archive::open(path)?, &arguments.point, place)?;
         return Ok(Input { replay, note, progress: progress(), is_cut_alone: place.is_none() });
-    }
-    if time.is_some() || !chain.is_empty() {
-        return Err(Unfinished::Arguments(format!(
-            "--time and --chain need an archive, and {} is none; a backup or a data directory can \
-             be restored with --entry",
-            streams::input_name(path)
-        )));
     }
     let has_log = || disk::logged_groups(&RealFiles, path).is_ok_and(|groups| !groups.is_empty());
     let (mut note, is_cut_alone) = (String::new(), end.is_some());

@@ -117,11 +117,8 @@ pub fn of_survey(log: &Path, survey: &Survey, arguments: &Show) -> Result<String
 /// `None` for a data directory.
 pub fn of_other_than_directory(arguments: &Show) -> Option<Result<String, Unfinished>> {
     let path = &arguments.directory;
-    if Archive::is_one(path) {
+    if arguments.time.is_some() || arguments.chain.is_some() || Archive::is_one(path) {
         Some(of_archive(arguments))
-    } else if arguments.time.is_some() || arguments.chain.is_some() {
-        let text = format!("--time and --chain need an archive, and {} is none", path.display());
-        Some(Err(Unfinished::Arguments(text)))
     } else {
         (backup::is_standard(path) || !path.is_dir()).then(|| of_backup(arguments))
     }
@@ -143,7 +140,19 @@ fn of_archive(arguments: &Show) -> Result<String, Unfinished> {
         return Err(Unfinished::Arguments(text));
     }
     let (chains, time) = (archive.list()?.swap_remove(0), arguments.time.map(|it| it.time));
-    let listing = archive::listing_for(&chains, time, arguments.chain)?;
+    let first = archive::listing_for(&chains, time, arguments.chain)?;
+    if arguments.find.is_none() || arguments.chain.or(arguments.from).is_some() {
+        return of_chain(first, time, arguments);
+    }
+    // A flood of bad writes may itself have caused a gap.
+    let first = time.map_or(0, |_| first.chain().name().number);
+    let searched = chains.iter().filter(|it| it.chain().name().number >= first);
+    let (found, failed): (Vec<_>, Vec<_>) =
+        searched.map(|it| of_chain(it, time, arguments)).partition(Result::is_ok);
+    if found.is_empty() { failed } else { found }.into_iter().collect()
+}
+
+fn of_chain(listing: &Listing, time: Option<u64>, arguments: &Show) -> Result<String, Unfinished> {
     let from = time.map(|it| first_after(listing, it)).transpose()?.or(arguments.from);
     let start = from.or(arguments.find.as_ref().map(|_| 0)).unwrap_or_else(|| {
         listing.sequence().last().map_or(0, |it| it.through.0.saturating_sub(arguments.count) + 1)

@@ -116,7 +116,7 @@ fn a_single_shard_is_operated_and_backed_up_without_control_sockets() {
 }
 
 #[test]
-fn an_operator_for_backups_keeps_an_archive_and_can_change_nothing() {
+fn an_operator_for_backups_keeps_an_archive_and_gives_no_other_command() {
     replicas::be_one_if_told();
     let shard = shard("    operators: ops\n    backup_operators: vault\n  control_socket: off\n");
     shard.once(0, &["certs"], &["operator-vault.pem"]);

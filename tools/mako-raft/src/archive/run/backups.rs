@@ -10,12 +10,9 @@ use mako_raft::helper::status::human_size;
 
 use super::source::Source;
 use super::tip::Tip;
-use super::{create_file, publish, Context};
-use crate::archive::time;
+use super::{create_file, publish, upkeep, Context};
 use crate::backup::Retained;
 
-/// The retention can delete only what precedes a backup, so there is at least one each day.
-const AGE_MAX: Duration = Duration::from_secs(86_400);
 /// A new backup is worth its cost once the increments are this many times as large, and more.
 const REPLAY_FACTOR: u64 = 8;
 const REPLAY_BYTES_MIN: u64 = 64 << 20;
@@ -75,7 +72,7 @@ fn has_ended(tip: &Tip, chain: &Chain) -> bool {
 fn is_due(context: &Context, newest: &BackupName, since: &Tip, tip: &Tip) -> bool {
     let age = tip.commit.ended.saturating_sub(newest.time);
     let (bytes, entries) = (tip.bytes - since.bytes, tip.commit.index.0 - since.commit.index.0);
-    if age >= time::milliseconds(context.keep.min(AGE_MAX)) && tip.commit.index > newest.last {
+    if age >= upkeep::backup_interval(context.keep) && tip.commit.index > newest.last {
         return true;
     }
     let source = tip.source.as_ref().filter(|_| bytes > REPLAY_BYTES_MIN);

@@ -82,10 +82,13 @@ pub fn run(context: &Context) -> String {
 
 impl<'a> Archiver<'a> {
     fn resume(context: &'a Context) -> Result<Self, String> {
-        let newest = Chain::all_in(&context.directory)?.pop();
+        let mut chains = Chain::all_in(&context.directory)?;
+        // A crash can leave an empty one, whose number a copy would then lack.
+        chains.pop_if(|chain| std::fs::remove_dir(chain.path()).is_ok());
+        let newest = chains.pop();
         let mut archiver = Self {
             context,
-            tip: Err(newest.as_ref().map_or(Reason::Start, |it| it.name().reason)),
+            tip: Err(if newest.is_some() { Reason::Damage } else { Reason::Start }),
             chains: newest.as_ref().map_or(0, |it| it.name().number),
             last_source: None,
             last_gap: None,
@@ -248,14 +251,14 @@ impl<'a> Archiver<'a> {
         }
     }
 
-    /// Waits for a destination that is full, but not for one that is gone.
+    /// Waits for a destination that is full or fails.
     fn retry(
         &mut self,
         mut write: impl FnMut(&mut Self) -> Result<(), Interruption>,
     ) -> Result<(), Interruption> {
         loop {
             match write(self) {
-                Err(Interruption::Output(error)) if !self.is_gone(&error) => {
+                Err(Interruption::Output(error)) if !self.needs_restart(&error) => {
                     self.context.journal.warn(&format!("{}; retrying", self.cannot_write(&error)));
                     std::thread::sleep(RETRY_PAUSE);
                 }
@@ -264,8 +267,9 @@ impl<'a> Archiver<'a> {
         }
     }
 
-    fn is_gone(&self, error: &io::Error) -> bool {
-        error.kind() == io::ErrorKind::NotFound
+    /// The directory no longer has the files that the tip describes.
+    fn needs_restart(&self, error: &io::Error) -> bool {
+        matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists)
             || self.context.directory.try_exists().is_ok_and(|exists| !exists)
     }
 

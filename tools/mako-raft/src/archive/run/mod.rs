@@ -40,7 +40,8 @@ const UPKEEP_INTERVAL_AFTER_ERROR: Duration = Duration::from_secs(600);
 /// What the threads of one shard share.
 struct Context {
     directory: PathBuf,
-    keep: Duration,
+    /// In milliseconds.
+    keep: u64,
     finder: Finder,
     tip: SharedTip,
     journal: Journal,
@@ -69,7 +70,7 @@ pub fn run(arguments: &Run) -> Result<String, Unfinished> {
         let number = archive.is_cluster().then_some(number);
         let context = Arc::new(Context {
             directory,
-            keep: arguments.keep,
+            keep: time::milliseconds(arguments.keep),
             finder: Finder::new(shard, number),
             tip: SharedTip::default(),
             journal: Journal::new(number),
@@ -98,9 +99,7 @@ fn spawn(
 
 fn keep_tidy(context: &Context) -> String {
     loop {
-        let now = time::now();
-        let cutoff = now.saturating_sub(time::milliseconds(context.keep));
-        let pause = match upkeep::run(&context.directory, now, cutoff) {
+        let pause = match upkeep::run(&context.directory, time::now(), context.keep) {
             Ok(()) => UPKEEP_INTERVAL,
             Err(cause) => {
                 context.journal.warn(&format!("cannot merge or delete old files: {cause}"));

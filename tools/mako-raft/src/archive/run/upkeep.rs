@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use mako_raft::backup::archive::{
-    Chain, FileName, IncrementHeader, IncrementName, IncrementWriter, Listing,
+    BackupName, Chain, FileName, IncrementHeader, IncrementName, IncrementWriter, Listing,
 };
 
 use super::{create_file, publish};
@@ -21,10 +21,18 @@ const GROUP_BYTES_MAX: u64 = 64 << 20;
 const GROUP_MS_MAX: u64 = 3_600_000;
 /// A copy or a restore that has listed the small files gets this long to read them.
 const GRACE: Duration = Duration::from_secs(3_600);
+/// The retention can delete only what precedes a backup, so there is at least one each day.
+const BACKUP_INTERVAL_MAX_MS: u64 = 86_400_000;
+/// A chain gets this name before it is deleted, so that no reader sees a part of it.
+const EXPIRED_CHAIN: &str = "expired.partial";
 
-/// Every time from `cutoff` on stays restorable. A failure of one step does not prevent the others.
-pub fn run(directory: &Path, now: u64, cutoff: u64) -> Result<(), String> {
-    let mut result = expire(directory, cutoff);
+pub fn backup_interval(keep: u64) -> u64 {
+    keep.min(BACKUP_INTERVAL_MAX_MS)
+}
+
+/// The last `keep` milliseconds stay restorable. A failure of one step does not prevent the others.
+pub fn run(directory: &Path, now: u64, keep: u64) -> Result<(), String> {
+    let mut result = expire(directory, now, keep);
     for chain in Chain::all_in(directory)? {
         let listing = Listing::of_recent(chain, RECENT_INCREMENTS)?;
         result = result.and(remove_merged(&listing, now));
@@ -35,36 +43,51 @@ pub fn run(directory: &Path, now: u64, cutoff: u64) -> Result<(), String> {
     result
 }
 
-/// Deletes what precedes the newest backup that serves `cutoff`, once that has been verified.
-fn expire(directory: &Path, cutoff: u64) -> Result<(), String> {
-    let (chains, mut backups) = (Chain::all_in(directory)?, Vec::new());
-    for (position, chain) in chains.iter().enumerate() {
-        let listing = Listing::of_recent(chain.clone(), 1)?;
-        backups.extend(listing.backups().iter().map(|&backup| (position, backup)));
+/// Deletes what precedes the newest backup that is `keep` old, once that has been verified.
+fn expire(directory: &Path, now: u64, keep: u64) -> Result<(), String> {
+    let expired = directory.join(EXPIRED_CHAIN);
+    ignore_absence(fs::remove_dir_all(&expired), &expired)?;
+    let chains = Chain::all_in(directory)?.into_iter().map(|it| Listing::of_recent(it, 1));
+    let chains = chains.collect::<Result<Vec<_>, _>>()?;
+    // The age is a sum of bounded intervals, so that a clock that jumps cannot expire everything.
+    let (mut age, mut later) = (0, now);
+    let is_old_enough = |backup: &&BackupName| {
+        let interval = std::mem::replace(&mut later, backup.time).saturating_sub(backup.time);
+        age += interval.min(backup_interval(keep));
+        age >= keep
+    };
+    let Some(kept) = chains.iter().flat_map(Listing::backups).rfind(is_old_enough) else {
+        return Ok(());
+    };
+    let position = chains.iter().take_while(|it| it.chain().name().id != kept.chain).count();
+    let is_recent = |it: &IncrementName| it.to <= now && now - it.to < keep;
+    let old_chains = chains[..position].iter().take_while(|it| !it.sequence().any(is_recent));
+    let (chain, backups) = (chains[position].chain(), chains[position].backups());
+    let old_backups = &backups[..backups.partition_point(|it| it.number < kept.number)];
+    let marker = chain.path().join(Listing::EXPIRING);
+    let has_old_files = !old_backups.is_empty() || marker.exists();
+    if has_old_files || old_chains.clone().next().is_some() {
+        chain.verify_backup(kept)?;
     }
-    // By their order, because the clock may have been set back.
-    let served = backups.iter().take_while(|(_, backup)| backup.time <= cutoff).count();
-    let Some((&(position, kept), older)) = backups[..served].split_last() else { return Ok(()) };
-    let chain = &chains[position];
-    if position > 0 || !older.is_empty() {
-        chain.verify_backup(&kept)?;
+    for path in old_chains.map(|it| it.chain().path()) {
+        ignore_absence(
+            fs::rename(path, &expired).and_then(|()| fs::remove_dir_all(&expired)),
+            path,
+        )?;
     }
-    for old in &chains[..position] {
-        ignore_absence(fs::remove_dir_all(old.path()), old.path())?;
+    if !has_old_files {
+        return Ok(());
     }
-    for (_, backup) in older.iter().filter(|(its, _)| *its == position) {
-        remove(&chain.file(backup))?;
-    }
-    let mut result = Ok(());
+    // A disk that is too full for the marker needs the deletion all the more.
+    let _ = fs::File::create(&marker);
+    let mut result = old_backups.iter().try_for_each(|it| remove(&chain.file(it)));
     chain.for_each(&mut |name| match name {
-        Ok(FileName::Increment(it)) if it.chain == kept.chain => {
-            if kept.number > 1 && it.through < kept.first && result.is_ok() {
-                result = remove(&chain.file(&it));
-            }
+        Ok(FileName::Increment(it)) if it.chain == kept.chain && it.through < kept.first => {
+            result = result.clone().and_then(|()| remove(&chain.file(&it)));
         }
         Ok(_) | Err(_) => {}
     })?;
-    result
+    result.and_then(|()| remove(&marker))
 }
 
 fn remove_merged(listing: &Listing, now: u64) -> Result<(), String> {
@@ -77,8 +100,14 @@ fn remove_merged(listing: &Listing, now: u64) -> Result<(), String> {
         let written_at = || chain.file(merged).metadata().and_then(|it| it.modified());
         if !covered.is_empty() && written_at().is_ok_and(|at| at + GRACE <= now) {
             if let Err(damage) = chain.verify_increment(merged) {
-                // The small files are still there, and will be merged again.
-                remove(&damage.path)?;
+                // If all the small files are still there, they will be merged again.
+                if covered
+                    .iter()
+                    .map(|it| it.numbers)
+                    .eq((merged.numbers.0..=merged.numbers.1).map(|it| (it, it)))
+                {
+                    remove(&damage.path)?;
+                }
                 return Err(damage.into());
             }
             covered.iter().try_for_each(|name| remove(&chain.file(name)))?;
