@@ -121,6 +121,7 @@ impl<'a> Archiver<'a> {
             };
             let is_hopeless = sources.is_empty() && objections.iter().all(|it| it.is_lasting);
             if is_hopeless && self.last_source.is_none() {
+                objections.truncate(1);
                 return Err(format!("No replica can serve the archive: {}", describe(&objections)));
             }
             objections.retain(|it| !it.is_lasting || sources.is_empty());
