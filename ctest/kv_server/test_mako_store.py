@@ -158,13 +158,12 @@ def test_more_threads_than_mako_supports_are_refused(directory, program):
     assert "77, but Mako has thread ids" in run(program("KV_MAKO_SERVER"), *options, status=1)
 
 
-def test_more_partitions_than_mako_supports_are_refused(new_shard, directory):
-    replica = new_shard(server="KV_MAKO_SERVER", start=False).replicas[0]
-    file = directory / "shard.yml"
-    settings = json.loads(file.read_text())
+def test_more_partitions_than_mako_supports_are_refused(new_shard):
+    shard = new_shard(server="KV_MAKO_SERVER", start=False)
+    replica, settings = shard.replicas[0], shard.configuration
     settings["site"]["server"] = [[f"s{row}:{17000 + row}"] for row in range(81)]
     settings["process"] = {f"s{row}": replica.name for row in range(81)}
-    file.write_text(json.dumps(settings))
+    shard.file.write_text(json.dumps(settings))
     assert "Mako supports at most 80" in run(*replica.command, status=1)
 
 
