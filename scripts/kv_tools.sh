@@ -23,6 +23,17 @@ need_kv_tools() {
     { echo "Can't install redis-py $redis_py into $modules." >&2; exit 1; }
 }
 
+# need_node_clients: ioredis and node-redis. They need Node.js 20, which Debian 12 lacks, so npm supplies that too.
+need_node_clients() {
+  local prefix=$root_dir/build/tools/node packages=(ioredis@6.2.0 redis@6.4.0)
+  need_tools node=nodejs npm
+  [ "$(node -p 'parseInt(process.versions.node)')" -ge 20 ] || packages+=(node@20)
+  [ "$(cat "$prefix/installed" 2>/dev/null)" = "${packages[*]}" ] && return
+  npm install --silent --no-audit --no-fund --prefix "$prefix" "${packages[@]}" ||
+    { echo "Cannot install ${packages[*]} into $prefix." >&2; exit 1; }
+  echo "${packages[*]}" >"$prefix/installed"
+}
+
 # need_etcd_tools: etcd and its load generator, for the benchmark and its test.
 need_etcd_tools() {
   need_tools h2load=nghttp2-client

@@ -90,6 +90,7 @@ full_tier() {
   need_tools chromium chromedriver=chromium-driver openssl curl lintian dpkg-shlibdeps=dpkg-dev man=man-db groff=groff-base \
     systemd-analyze=systemd python3 pkg-config rclone
   need_kv_tools
+  need_node_clients
   need_etcd_tools
   need_promtool
   need_alertmanager

@@ -46,7 +46,14 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
     VERBATIM
     COMMENT "mako-raft: kv-history-checker")
 
+  add_custom_target(kv_redis_rs ALL
+    COMMAND "${MAKO_RAFT_CARGO}" build --quiet --locked --target-dir "${CMAKE_CURRENT_BINARY_DIR}/redis-rs"
+    WORKING_DIRECTORY "${CMAKE_CURRENT_SOURCE_DIR}/clients/rust"
+    VERBATIM
+    COMMENT "mako-raft: kv-redis-rs")
+
   list(APPEND environment
+    "KV_REDIS_RS=${CMAKE_CURRENT_BINARY_DIR}/redis-rs/debug/kv-redis-rs"
     "KV_MAKO_SERVER=$<TARGET_FILE:mako_kv_server>"
     "KV_STALE_SERVER=$<TARGET_FILE:kv_stale_server>"
     "KV_LOSING_SERVER=$<TARGET_FILE:kv_losing_server>"

@@ -47,8 +47,8 @@ void require_one_reply(std::string_view bytes) {
     require(line.size() > 2 && line.find('\r') == line.size() - 2, "a line ends with CRLF");
     if (kind == '+' || kind == '-') continue;
     const int64_t number = kv::parse_integer(line.substr(0, line.size() - 2)).value();
-    require(kind == ':' || kind == '*' || kind == '$', "a reply has a known type");
-    if (kind == '*') missing += number;
+    require(kind == ':' || kind == '*' || kind == '$' || kind == '%', "a reply has a known type");
+    if (kind == '*' || kind == '%') missing += kind == '%' ? 2 * number : number;
     if (kind == '$' && number >= 0) {
       require(reader.take(number + 2).substr(number) == "\r\n", "a string has its stated length");
     }
@@ -72,7 +72,7 @@ void execute(const std::vector<kv::Request>& requests, const std::string& passwo
     const auto* transaction = std::get_if<kv::Transaction>(&action);
     if (!transaction) continue;
     require(knows_password, "nothing is executed without the password");
-    require_one_reply(kv::moved_reply(topology, *transaction));
+    require_one_reply(kv::redirect(topology, *transaction));
     now += 400;
     kv::Keyspace keys(executed.emplace_back(table, kv::MemoryTransaction::kReadWrite), now);
     try {

@@ -25,6 +25,8 @@ CLIENTS = 4
 MAX_PIPELINE = 5
 PIPELINES_PER_PAIR = 40
 COMMANDS = ["GET", "GET", "GET", "MGET", "SET", "MSET", "GETSET", "APPEND", "APPEND"]
+# Each of these compares with the last value that any client has seen.
+COMMANDS += ["IFEQ", "IFEQ", "DELEX"]
 
 
 @dataclass
@@ -32,14 +34,22 @@ class Command:
     name: str
     key: int
     value: str
+    expected: str = ""
 
     def request(self, pair: int) -> Request:
+        if self.name == "IFEQ":
+            return ["SET", f"{pair}.{self.key}", self.value, "IFEQ", self.expected]
+        if self.name == "DELEX":
+            return ["DELEX", f"{pair}.{self.key}", "IFEQ", self.expected]
         request = [self.name]
         for key in self._keys():
             request += [f"{pair}.{key}", self.value] if self.value else [f"{pair}.{key}"]
         return request
 
     def reads(self, reply: Reply) -> list[str]:
+        if self.expected:
+            assert reply in ("OK", None, 1, 0), reply
+            return [f"{'get' if reply else 'differs'}:{self.key}:{self.expected}"]
         if "GET" not in self.name:
             assert reply == "OK" or isinstance(reply, int), reply
             return []
@@ -51,6 +61,8 @@ class Command:
         return steps
 
     def writes(self) -> list[str]:
+        if self.expected:
+            return [f"swap:{self.key}:{self.expected}:{self.value}"]
         access = "append" if self.name == "APPEND" else "set"
         return [f"{access}:{key}:{self.value}" for key in self._keys() if self.value]
 
@@ -88,6 +100,8 @@ class History:
         self.last_success = 0
         self._numbers = itertools.count()
         self._pipelines = itertools.count()
+        # By key. No key ever has the initial value.
+        self.last_seen = ["<>", "<>"]
 
     def unique_number(self) -> int:
         return next(self._numbers)
@@ -96,7 +110,8 @@ class History:
         return next(self._pipelines) // PIPELINES_PER_PAIR
 
     def command(self, name: str, key: int = 0) -> Command:
-        return Command(name, key, "" if name in ("GET", "MGET") else f"<{self.unique_number()}>")
+        value = "" if name in ("GET", "MGET", "DELEX") else f"<{self.unique_number()}>"
+        return Command(name, key, value, self.last_seen[key] if name in ("IFEQ", "DELEX") else "")
 
     @contextmanager
     def load(self, addresses: list[Address], seed: int) -> Iterator[None]:
@@ -177,6 +192,9 @@ class Session:
                 assert failure is None, f"{operation} was executed after {failure}"
                 operation.complete(reply)
                 self._history.last_success = operation.called
+                for access, key, value, *_ in (step.split(":") for step in operation.steps):
+                    if access in ("get", "set") and value:
+                        self._history.last_seen[int(key)] = value
         return failure is None
 
 
@@ -184,13 +202,16 @@ def _lines(operations: list[Operation]) -> list[str]:
     """Leaves out refused operations, so that a read of their values is a violation.
 
     An unknown outcome stays open to the end. If neither it nor a later write of its connection was
-    ever read, it counts as not executed, which shortens the search without changing its result.
+    ever read, it counts as not executed, which shortens the search without changing its result. A
+    deletion and a failed comparison show an effect without showing a value, so they keep them all.
     """
-    read = "".join(step for it in operations for step in it.steps if step.startswith("get"))
+    steps = [step for it in operations for step in it.steps]
+    read = "".join(step for step in steps if step.startswith("get"))
+    compares = any(step.startswith(("swap", "differs")) for step in steps)
     lines, connections = [], set()
     for it in reversed(operations):
         was_read = any(command.value and command.value in read for command in it.commands)
-        if not it.is_refused and (it.returned or was_read or it.connection in connections):
+        if not it.is_refused and (it.returned or was_read or compares or it.connection in connections):
             connections.add(it.connection)
             lines.append(
                 " ".join([f"{it.connection} {it.called} {it.returned or 'never'}", *it.steps])

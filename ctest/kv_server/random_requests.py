@@ -54,6 +54,8 @@ class Requests:
     def fuzz_input(self) -> bytes:
         others: list[Request] = [["INFO"], ["COMMAND"], ["AUTH", "secret"], ["GET", "k" * 993]]
         others += [["CLUSTER", "KEYSLOT", "{a}b"], ["SCAN", 0, *self.scan_options()]]
+        others += [["HELLO", 3, "AUTH", "default", "secret", "SETNAME", "a"], ["CLUSTER", "INFO"]]
+        others += [["SET", "a", 1, "IFNE", 2], ["DELEX", "a", "IFEQ", 1], ["DELIFEQ", "a", 1]]
         data = bytearray(encode(*self.pipeline(8), self._random.choice(others)))
         data += b"SET inline 1 PX 1\r\nPING\nGET inline\n"
         for _ in range(self._random.choice([0, 1, 1, 5])):

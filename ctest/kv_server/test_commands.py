@@ -23,8 +23,78 @@ def test_replies_agree_with_redis(shard, redis, seed):
     compare_with_redis(client, client.scan, redis, seed)
 
 
+def test_replies_agree_with_redis_in_version_3(shard, redis, seed):
+    client = shard.leader().connect()
+    client.version = redis.version = 3
+    ours, theirs = (it.call("HELLO", 3) for it in (client, redis))
+    assert ours[::2] == theirs[::2] and ours[5] == 3
+    compare_requests(client, client.scan, redis, Requests(seed))
+
+
+def test_a_change_of_protocol_applies_to_the_requests_after_it(new_shard):
+    client = new_shard(password="secret").leader().connect()
+    for options, code in [
+        ([3], "NOAUTH"),
+        ([4], "NOPROTO"),
+        ([3, "AUTH", "default", "guess"], "WRONGPASS"),
+        ([3, "AUTH", "default"], "ERR"),
+        ([3, "AUTH", "default", "secret", "SETNAME", "a b"], "ERR"),
+    ]:
+        assert client.call("HELLO", *options) == Error(code)
+    absent = ["MGET", "absent"]
+    client.send(absent, ["HELLO", 3, "SETNAME", "a"], absent, ["HELLO", 2], absent)
+    for version, expected in (2, [None]), (3, 3), (3, [None]), (2, 2), (2, [None]):
+        client.version = version
+        reply = client.receive()
+        assert (reply if len(reply) == 1 else reply[5]) == expected
+    requests = ["CLIENT", "GETNAME"], ["SELECT", 0], ["SELECT", 1], ["READONLY"]
+    assert client.pipeline(*requests) == [b"a", "OK", Error("ERR"), "OK"]
+
+
+def test_compare_and_set_has_the_results_of_redis_and_valkey(shard):
+    """Redis 8.8 and Valkey 9.1 agree with the rows that they know, but Redis accepts NX after IFEQ."""
+    client = shard.leader().connect()
+    for before, line, reply, after in [
+        (None, "SET k new IFEQ a", None, None),
+        (b"a", "SET k new IFEQ a", "OK", b"new"),
+        (b"b", "set k new ifeq B", None, b"b"),
+        (b"a", "SET k new GET IFEQ a PX 100000", b"a", b"new"),
+        (b"b", "SET k new IFEQ a GET", b"b", b"b"),
+        (b"nx", "SET k new IFEQ nx", "OK", b"new"),
+        (b"a", "SET k new IFEQ a NX", Error("ERR"), b"a"),
+        (b"a", "SET k new XX IFEQ a", Error("ERR"), b"a"),
+        (b"a", "SET k new IFEQ", Error("ERR"), b"a"),
+        (None, "SET k new IFNE a", "OK", b"new"),
+        (b"a", "SET k new IFNE a", None, b"a"),
+        (b"b", "SET k new IFNE a GET", b"b", b"new"),
+        (b"a", "SET k new IFNE b IFEQ a", Error("ERR"), b"a"),
+        (b"a", "DELEX k", 1, None),
+        (b"a", "DELEX k IFEQ a", 1, None),
+        (b"b", "DELEX k ifeq a", 0, b"b"),
+        (None, "DELEX k IFNE a", 0, None),
+        (b"a", "DELEX k IFNE a", 0, b"a"),
+        (b"b", "DELEX k IFNE a", 1, None),
+        (b"a", "DELEX k IFEQ", Error("ERR"), b"a"),
+        (b"a", "DELEX k NX a", Error("ERR"), b"a"),
+        (b"a", "DELIFEQ k a", 1, None),
+        (b"b", "DELIFEQ k a", 0, b"b"),
+        (None, "DELIFEQ k a", 0, None),
+    ]:
+        prepare = ["DEL", "k"] if before is None else ["SET", "k", before]
+        assert client.pipeline(prepare, line.split(), ["GET", "k"])[1:] == [reply, after], line
+
+
 def compare_with_redis(client, scan, redis, seed):
-    generator = Requests(seed)
+    compare_requests(client, scan, redis, Requests(seed))
+    # Cluster clients find the keys of a request by these fields.
+    for name, arity, _, *positions in (entry[:6] for entry in client.call("COMMAND")):
+        [expected] = redis.call("COMMAND", "INFO", name)
+        if name not in (b"delex", b"delifeq"):
+            assert [arity, *positions] == [expected[1], *expected[3:6]], name
+            assert positions[0] == 0 or name.decode().upper() in SIGNATURES, "it was not compared"
+
+
+def compare_requests(client, scan, redis, generator):
     succeeded, failed = set(), set()
     skew = 0
     for number in range(2000):
@@ -52,12 +122,6 @@ def compare_with_redis(client, scan, redis, seed):
             break
     assert not untested, "each command must both succeed and fail"
 
-    # Cluster clients find the keys of a request by these fields.
-    for name, arity, _, *positions in (entry[:6] for entry in client.call("COMMAND")):
-        [expected] = redis.call("COMMAND", "INFO", name)
-        assert [arity, *positions] == [expected[1], *expected[3:6]], name
-        assert positions[0] == 0 or name.decode().upper() in SIGNATURES, "it was not compared"
-
 
 def test_a_scan_returns_each_lasting_key_once(shard):
     client = shard.leader().connect()
@@ -67,6 +131,7 @@ def test_a_scan_returns_each_lasting_key_once(shard):
     while cursor != b"0":
         previous = cursor
         cursor, keys = client.call("SCAN", cursor, "COUNT", 37, "MATCH", "lasting*")
+        assert int(cursor) < 2**53, "some clients keep the cursor in a double"
         found += keys
         client.pipeline(*(["SET", f"{cursor}{i}", ""] for i in range(10)))
         client.call("DEL", *(f"{previous}{i}" for i in range(5)))

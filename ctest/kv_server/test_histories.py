@@ -94,6 +94,8 @@ def check_history_through_faults(faults, server, new_shard, directory, program, 
     for operations in history.pairs.values():
         for it in operations:
             counts["refused" if it.is_refused else "answered" if it.returned else "unknown"] += 1
+            for command in (command for command in it.commands if command.expected):
+                counts["swapped"] += f"get:{command.key}:{command.expected}" in it.steps
     print(dict(counts))
     assert history.violations(checker, directory) == []
     insist(shard, "check")
@@ -102,7 +104,7 @@ def check_history_through_faults(faults, server, new_shard, directory, program, 
 
 def test_histories_are_linearizable_through_100_faults(new_shard, directory, program, seed):
     counts = check_history_through_faults(100, "KV_SERVER", new_shard, directory, program, seed)
-    assert all(counts[it] for it in ("rebuilt", "refused", "answered", "unknown"))
+    assert all(counts[it] for it in ("rebuilt", "refused", "answered", "unknown", "swapped"))
 
 
 def test_a_planted_stale_read_is_found(new_shard, directory, program):
@@ -124,8 +126,11 @@ def test_the_model_judges_known_histories(directory, program):
         "concurrent_read": ["1 1 4 set:0:a", "2 2 3 get:0:"],
         "late_unknown_write": ["1 1 never set:0:a", "2 2 3 get:0:", "2 4 5 get:0:a"],
         "lost_unknown_write": ["1 1 never set:0:a", "2 2 3 get:0:"],
+        "unknown_swap": ["1 1 2 set:0:a", "1 3 never swap:0:a:b", "2 4 5 differs:0:a"],
     }
     illegal = {
+        "two_swaps_win": ["1 1 2 set:0:a", "1 3 5 get:0:a swap:0:a:b", "2 3 5 get:0:a swap:0:a:c"],
+        "swap_fails_wrongly": ["1 1 2 set:0:a", "2 3 4 differs:0:a swap:0:a:b"],
         "stale_read": ["1 1 2 set:0:a", "2 3 4 get:0:"],
         "read_overtakes_write": ["1 1 3 set:0:a", "1 2 4 get:0:"],
         "write_overtakes_read": ["1 1 3 get:0:a", "1 2 4 set:0:a"],

@@ -2,7 +2,6 @@
 
 import itertools
 import random
-import select
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -83,25 +82,27 @@ def test_a_client_that_never_reads_is_disconnected(shard):
     other = leader.connect()
     other.call("SET", "large", MAX_VALUE)
     before = leader.process.peak_resident_bytes()
+
+    def send_until_disconnected(connection, data):
+        for sent in itertools.count(0, len(data)):
+            try:
+                connection.sendall(data)
+            except ConnectionError:
+                return sent
+            assert other.call("SET", "served", 1) == "OK"
+            assert leader.process.peak_resident_bytes() - before < (256 + 64) * MIB
+
     # The replies come from a read, a log and the connection itself.
-    floods = {}
     for request in ["GET", "large"], ["SET", "large", "", "NX", "GET"], ["ECHO", MAX_VALUE]:
         data = encode(request)
-        floods[leader.connect().socket] = memoryview(data * (64 * MIB // len(data)))
+        sent = send_until_disconnected(leader.connect().socket, data * (8 * MIB // len(data)))
+        assert 240 * MIB < sent < 320 * MIB
 
-    def flood():
-        for connection in select.select([], list(floods), [], 0)[1]:
-            try:
-                floods[connection] = floods[connection][connection.send(floods[connection]) :]
-                assert floods[connection], "the server has not stopped reading"
-            except ConnectionError:
-                del floods[connection]
-        assert other.call("SET", "served", 1) == "OK"
-        assert leader.process.peak_resident_bytes() - before < 96 * MIB
-        return not floods
-
-    wait_for("the disconnections", flood)
-    print(f"grew by {(leader.process.peak_resident_bytes() - before) // MIB} MiB")
+    # One that neither reads nor sends is given ten seconds.
+    silent = leader.connect()
+    assert silent.call("PING") == "PONG"
+    silent.send(*[["GET", "large"]] * 2000)
+    wait_for("the disconnection", lambda: leader.has_closed(silent))
 
 
 def test_a_client_that_reads_late_gets_every_reply(shard):
@@ -112,6 +113,12 @@ def test_a_client_that_reads_late_gets_every_reply(shard):
     wait_for("8 MB of replies", lambda: int(leader.call("GET", "n") or 0) >= 250)
     for count in range(1, 1001):
         assert [client.receive(), client.receive()] == [MAX_VALUE, count]
+
+
+def test_a_client_that_reads_only_after_a_long_pipeline_gets_every_reply(shard):
+    client = shard.leader().connect()
+    replies = client.pipeline(*[["SET", "large", MAX_VALUE, "GET"], ["INCR", "n"]] * 1500)
+    assert replies[1::2] == list(range(1, 1501)) and set(replies[2::2]) == {MAX_VALUE}
 
 
 def test_nothing_is_served_without_the_password(new_shard):

@@ -136,8 +136,9 @@ def test_a_transaction_that_keeps_losing_ends_its_pipeline(new_shard):
     assert client.pipeline(["INCR", "cccc"], ["INCR", "cccc"], ["INCR", "f" * 20]) == [1, 2, 3]
     replies = client.pipeline(["INCR", "ccccc"], ["INCR", ""])
     assert replies == [Error("ERR")] * 2 and all(map(is_refused, replies))
+    assert client.call("INCR", "") == Error("ASK")
     with pytest.raises(ConnectionError):
-        client.call("INCR", "")
+        client.receive()
     assert replica.call("INCR", "") == 4
 
 

@@ -6,6 +6,7 @@ import signal
 from contextlib import closing
 from pathlib import Path
 
+from fixture.client import Error
 from fixture.processes import run, wait_for
 from fixture.shard import STATUS_PORT, Replica
 
@@ -70,3 +71,14 @@ def test_the_data_of_32ddbe0b_is_opened_and_takes_more(directory, program):
 
     assert start_and_read() == {**CONTENTS, b"counter": (b"108", -1)}
     assert replica.stop(signal.SIGTERM) == 0
+
+
+def test_compare_and_set_waits_until_every_member_can_read_it(new_shard):
+    """A level of 9 keeps the shard at the format of 0.6.0, as a replica of that release does."""
+    shard = new_shard(level_max=9)
+    client = shard.leader().connect()
+    requests = ["SET", "k", 1], ["SET", "k", 2, "IFEQ", 1], ["DELEX", "k"], ["INCR", "k"]
+    replies = client.pipeline(*requests)
+    assert replies == ["OK", Error("ERR"), Error("ERR"), 2] and "format 2" in replies[1].text
+    client.pipeline(*(["SET", key, ""] for key in range(50)))
+    assert len(client.scan()) == 51 and int(client.call("SCAN", 0)[0]) > 2**53

@@ -11,11 +11,12 @@ from fixture.processes import CommandError, wait_for
 
 
 def assert_never_executes(shard, replica, client):
-    """The connection is closed once its replica leads."""
+    """Once its replica leads, the connection is refused with ASK, and then closed."""
     shard.command("transfer", "--to", replica.name)
     wait_for("the transfer", lambda: replica.call("GET", "later") is None)
+    assert client.call("SET", "later", 1) == Error("ASK")
     with pytest.raises(ConnectionError):
-        client.call("SET", "later", 1)
+        client.receive()
     assert replica.call("GET", "later") is None
 
 
@@ -30,12 +31,33 @@ def test_nothing_is_executed_after_a_redirect(shard):
     assert follower.connect().scan() == []
 
 
+def test_only_the_requests_after_asking_are_executed(shard):
+    follower = shard.followers()[0]
+    client, increment = follower.connect(), ["INCR", "n"]
+    assert client.call(*increment) == Error("MOVED")
+    shard.command("transfer", "--to", follower.name)
+    wait_for("the transfer", lambda: follower.call("GET", "n") is None)
+    replies = client.pipeline(increment, increment, ["ASKING"], increment, increment)
+    assert replies == [Error("ASK"), Error("ASK"), "OK", 1, 2]
+    assert replies[0].text.endswith(f" {follower.host}:{follower.port}")
+
+
 def test_redirects_name_the_announced_address(new_shard):
     shard = new_shard(start=False)
     for replica in shard.replicas:
         replica.command += ["--announce", f"{replica.host}:1"]
     shard.start()
     assert shard.followers()[0].call("GET", "").text == f"0 {shard.leader().host}:1"
+
+
+def test_a_follower_does_not_redirect_to_itself(new_shard):
+    shard = new_shard(start=False)
+    for replica in shard.replicas:
+        replica.command += ["--announce", "127.0.0.1:6379"]
+        replica.start()
+    follower = shard.followers()[0]
+    assert "--announce" in follower.call("GET", "a").text
+    assert "--announce" in follower.log.read_text()
 
 
 def test_nothing_is_executed_after_an_unknown_outcome(new_shard):
@@ -53,11 +75,13 @@ def test_nothing_is_executed_after_an_unknown_outcome(new_shard):
         follower.process.thaw()
     shard.start()
     assert_never_executes(shard, leader, reader)
+    with suppress(ConnectionError):
+        writer.send(["INCR", "n"])
     with pytest.raises(ConnectionError):
         while True:
             replies.append(writer.receive())
     unknown = sum(map(is_unknown, replies))
-    assert set(replies[unknown:]) <= {Error("MOVED"), Error("CLUSTERDOWN")}
+    assert set(replies[unknown:]) <= {Error("MOVED"), Error("ASK"), Error("CLUSTERDOWN")}
     assert int(leader.call("GET", "n") or 0) <= unknown < 1000
 
 

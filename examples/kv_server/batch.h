@@ -1,6 +1,7 @@
 // Transactions in the encoding of a log, which takes no allocation for each of them.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <string>
 #include <string_view>
@@ -49,6 +50,23 @@ class Batch {
     return total;
   }
 
+  // The oldest format in which it has its present meaning.
+  Format format() const {
+    const auto is_new = [](const Item& item) { return item.compares || item.scans; };
+    return std::any_of(items_.begin(), items_.end(), is_new) ? Format::kSecond : Format::kFirst;
+  }
+
+  // The transactions before the first compare-and-set.
+  Batch before_comparison() const {
+    Batch first;
+    for (const Item& item : items_) {
+      if (item.compares) break;
+      first.bytes_.append(bytes_, first.bytes_.size(), item.length);
+      first.items_.push_back(item);
+    }
+    return first;
+  }
+
   void add(const Transaction& transaction) {
     const size_t start = bytes_.size();
     append_number(bytes_, transaction.is_multi, 1);
@@ -58,7 +76,7 @@ class Batch {
       for (const std::string& argument : request) append_string(bytes_, argument);
     }
     const size_t writes = has_writes(transaction) ? transaction.requests.size() : 0;
-    items_.push_back({bytes_.size() - start, writes});
+    items_.push_back({bytes_.size() - start, writes, compares(transaction), scans(transaction)});
   }
 
   void remove_first(size_t count) {
@@ -73,6 +91,8 @@ class Batch {
   struct Item {
     size_t length;
     size_t writes;
+    bool compares;
+    bool scans;
   };
 
   // An idle connection does not keep the memory of a large request.

@@ -42,16 +42,25 @@ int64_t positive_deadline_of(const std::string& name, const std::string& text, i
 
 std::string get(Keyspace& keys, const Request& request) { return reply_with(keys.get(request[1])); }
 
+bool is_comparison(const std::string& option) { return option == "ifeq" || option == "ifne"; }
+
+// A missing key equals no value.
+bool passes(const std::string& comparison, const std::optional<Entry>& entry,
+            const std::string& value) {
+  return (entry && entry->value == value) == (comparison == "ifeq");
+}
+
 bool set_needs_old(const Request& request) {
   return std::any_of(request.begin() + 3, request.end(), [](const std::string& word) {
     const std::string option = lowercase(word);
-    return option == "get" || option == "nx" || option == "xx" || option == "keepttl";
+    return option == "get" || option == "nx" || option == "xx" || option == "keepttl" ||
+           is_comparison(option);
   });
 }
 
 std::string set(Keyspace& keys, const Request& request) {
   std::string condition, expiry;
-  const std::string* amount = nullptr;
+  const std::string *amount = nullptr, *expected = nullptr;
   bool returns_old = false;
   for (size_t i = 3; i < request.size(); ++i) {
     const std::string option = lowercase(request[i]);
@@ -64,6 +73,9 @@ std::string set(Keyspace& keys, const Request& request) {
       returns_old = true;
     } else if (option == "nx" || option == "xx") {
       choose(condition);
+    } else if (is_comparison(option) && i + 1 < request.size() && keys.format() > Format::kFirst) {
+      choose(condition);
+      expected = &request[++i];
     } else if (option == "keepttl" || (is_time && i + 1 < request.size())) {
       choose(expiry);
       if (is_time) amount = &request[++i];
@@ -74,7 +86,8 @@ std::string set(Keyspace& keys, const Request& request) {
   int64_t deadline = amount ? positive_deadline_of(expiry, *amount, keys.now()) : 0;
   const std::optional<Entry> old = set_needs_old(request) ? keys.get(request[1]) : std::nullopt;
   if (old && expiry == "keepttl") deadline = old->deadline;
-  const bool is_allowed = condition != (old ? "nx" : "xx");
+  const bool is_allowed =
+      expected ? passes(condition, old, *expected) : condition != (old ? "nx" : "xx");
   if (is_allowed) keys.put(request[1], request[2], deadline);
   if (returns_old) return reply_with(old);
   return is_allowed ? resp::kOk : resp::kNull;
@@ -97,6 +110,21 @@ std::string getdel(Keyspace& keys, const Request& request) {
   const std::optional<Entry> entry = keys.get(request[1]);
   if (entry) keys.remove(request[1]);
   return reply_with(entry);
+}
+
+// DELEX is from Redis, and DELIFEQ from Valkey.
+std::string delete_if(Keyspace& keys, const Request& request) {
+  const std::string comparison = request[0] == "delifeq" ? "ifeq"
+                                 : request.size() == 4   ? lowercase(request[2])
+                                                         : "";
+  if (request.size() > 2 && !is_comparison(comparison)) {
+    throw CommandError("the only conditions are IFEQ and IFNE, each with one value");
+  }
+  const std::optional<Entry> entry = keys.get(request[1]);
+  const bool is_removed =
+      entry && (comparison.empty() || passes(comparison, entry, request.back()));
+  if (is_removed) keys.remove(request[1]);
+  return resp::integer(is_removed);
 }
 
 std::string append(Keyspace& keys, const Request& request) {
@@ -219,7 +247,11 @@ std::string scan(Keyspace& keys, const Request& request) {
       throw CommandError("syntax error at '" + option + "'");
     }
   }
-  const Keyspace::Scan result = keys.scan(cursor_of(request[1]), count);
+  // Some clients keep the cursor in a double, which has 53 bits. A longer one is from format 1.
+  const int shift = keys.format() > Format::kFirst ? 11 : 0;
+  const uint64_t cursor = cursor_of(request[1]);
+  Keyspace::Scan result = keys.scan(cursor >> 53 ? cursor : cursor << shift, count, shift);
+  result.cursor >>= shift;
   std::string matches;
   size_t found = 0;
   for (const std::string& key : result.keys) {
@@ -251,6 +283,8 @@ const std::vector<Command>& all_commands() {
       {"psetex", 4, Command::kWrite, 1, 1, setex},
       {"getset", 3, Command::kWrite, 1, 1, getset},
       {"getdel", 2, Command::kWrite, 1, 1, getdel},
+      {"delex", -2, Command::kWrite, 1, 1, delete_if},
+      {"delifeq", 3, Command::kWrite, 1, 1, delete_if},
       {"append", 3, Command::kWrite, 1, 1, append},
       {"strlen", 2, Command::kRead, 1, 1, length},
       {"type", 2, Command::kRead, 1, 1, type},
@@ -278,6 +312,12 @@ const std::vector<Command>& all_commands() {
       {"exec", 1, Command::kLocal, 0, 0, nullptr},
       {"discard", 1, Command::kLocal, 0, 0, nullptr},
       {"auth", -2, Command::kLocal, 0, 0, nullptr},
+      {"hello", -1, Command::kLocal, 0, 0, nullptr},
+      {"client", -2, Command::kLocal, 0, 0, nullptr},
+      {"select", 2, Command::kLocal, 0, 0, nullptr},
+      {"asking", 1, Command::kLocal, 0, 0, nullptr},
+      {"readonly", 1, Command::kLocal, 0, 0, nullptr},
+      {"readwrite", 1, Command::kLocal, 0, 0, nullptr},
       {"quit", -1, Command::kLocal, 0, 0, nullptr},
       {"info", -1, Command::kLocal, 0, 0, nullptr},
       {"command", -1, Command::kLocal, 0, 0, nullptr},
@@ -327,6 +367,20 @@ bool has_writes(const Transaction& transaction) {
     if (command && command->kind == Command::kWrite) return true;
   }
   return false;
+}
+
+bool compares(const Transaction& transaction) {
+  const auto is_option = [](const std::string& word) { return is_comparison(lowercase(word)); };
+  return std::any_of(transaction.requests.begin(), transaction.requests.end(),
+                     [&](const Request& it) {
+                       return it[0] == "set" ? std::any_of(it.begin() + 3, it.end(), is_option)
+                                             : it[0] == "delex" || it[0] == "delifeq";
+                     });
+}
+
+bool scans(const Transaction& transaction) {
+  return std::any_of(transaction.requests.begin(), transaction.requests.end(),
+                     [](const Request& request) { return request[0] == "scan"; });
 }
 
 std::string echo(const Request& request) {

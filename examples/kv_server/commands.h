@@ -49,6 +49,9 @@ std::string execute(const Transaction& transaction, Keyspace& keys);
 std::vector<std::string> keys_to_read(const Transaction& transaction);
 // Whether the transaction writes anything but the removal of overdue keys.
 bool has_writes(const Transaction& transaction);
+// Whether it has a compare-and-set, which needs format 2, or a SCAN, which prefers it.
+bool compares(const Transaction& transaction);
+bool scans(const Transaction& transaction);
 // Answers PING and ECHO.
 std::string echo(const Request& request);
 

@@ -14,11 +14,14 @@ constexpr size_t kBatchTransactions = 256;
 constexpr size_t kBatchBytes = 256 << 10;
 // Nothing more is executed while this much waits for the client.
 constexpr size_t kUnsentBytes = 8 << 20;
+// Many clients read only after they have sent a whole pipeline, so their requests wait meanwhile.
+constexpr size_t kWaitingInputBytes = 256 << 20;
 constexpr std::chrono::seconds kSendTimeout{10};
 // Clients soon give up after CLUSTERDOWN, so requests wait through an election.
 constexpr std::chrono::seconds kLeaderTimeout{5};
 constexpr std::chrono::seconds kPasswordTimeout{60};
 constexpr std::chrono::seconds kLingerTimeout{1};
+constexpr std::chrono::seconds kAskingTimeout{2};
 // A transaction that never wins would keep a worker busy, even after its client has gone.
 constexpr int kMaxLostTurns = 5;
 
@@ -49,6 +52,7 @@ Connection::Connection(const Service& service, int socket, std::function<void()>
                       [this](short) {
                         if (!session_.is_admitted()) close();
                       }),
+      asking_timer_(service.loop.base(), -1, 0, [this](short) { finish(); }),
       session_(service.password) {
   password_timer_.start(kPasswordTimeout);
   readable_.start();
@@ -60,7 +64,14 @@ void Connection::receive() {
   if (count < 0 && (errno == EAGAIN || errno == EINTR)) return;
   if (count < 0 || (count == 0 && phase_ == Phase::kLingering)) return close();
   has_input_ended_ = count == 0;
-  if (phase_ == Phase::kOpen) input_.append(buffer, count);
+  if (phase_ == Phase::kOpen && count > 0) {
+    if (input_.empty() || input_.back().size() >= kInputBytes / 4) input_.emplace_back();
+    input_.back().append(buffer, count);
+    input_bytes_ += count;
+    if (input_bytes_ > kWaitingInputBytes) return close();
+    // A client that is still sending is not expected to read, so this restarts the timeout.
+    if (session_.is_admitted()) writable_.stop();
+  }
   advance();
 }
 
@@ -75,13 +86,12 @@ void Connection::advance() {
     take_requests();
     if (!dispatch()) break;
   }
-  // The client needs a new connection to use this leader.
-  if (is_fenced_ && service_.topology.is_leader) phase_ = Phase::kFinishing;
   // A busy leader may take any time, so the timer runs only while this replica does not lead.
   const bool is_stalled =
       is_executing_ ? !service_.topology.is_leader : has_work() && !knows_leaders();
   is_stalled ? timer_.start(kLeaderTimeout) : timer_.stop();
-  input_.size() < kInputBytes && !has_input_ended_ ? readable_.start() : readable_.stop();
+  const bool has_room = input_bytes_ < kInputBytes || (is_output_full() && session_.is_admitted());
+  has_room && !has_input_ended_ ? readable_.start() : readable_.stop();
   send();
 }
 
@@ -92,32 +102,40 @@ void Connection::finish() {
 }
 
 void Connection::take_requests() {
-  std::string_view rest = input_;
+  const auto wants_more = [this] {
+    return phase_ == Phase::kOpen && !deferred_ && batch_.size() < kBatchTransactions &&
+           batch_.bytes().size() + later_bytes_ < kBatchBytes && !is_output_full();
+  };
   try {
-    while (phase_ == Phase::kOpen && !wants_slots_ && batch_.size() < kBatchTransactions &&
-           batch_.bytes().size() + later_bytes_ < kBatchBytes && !is_output_full()) {
-      std::optional<Request> request = parser_.parse(rest, session_.max_request_bytes());
-      if (!request) {
-        if (has_input_ended_) phase_ = Phase::kFinishing;
-        break;
+    while (!input_.empty() && wants_more()) {
+      std::string_view rest = input_.front();
+      while (!rest.empty() && wants_more()) {
+        std::optional<Request> request = parser_.parse(rest, session_.max_request_bytes());
+        if (request) take(session_.handle(std::move(*request), service_.topology));
       }
-      take(session_.handle(std::move(*request), service_.topology));
+      const size_t taken = input_.front().size() - rest.size();
+      input_bytes_ -= taken;
+      if (input_.front().erase(0, taken).empty()) input_.pop_front();
     }
   } catch (const ProtocolError& error) {
     reply(resp::error(std::string("ERR Protocol error: ") + error.what()));
     phase_ = Phase::kFinishing;
   }
-  input_.erase(0, phase_ == Phase::kOpen ? input_.size() - rest.size() : input_.size());
+  if (input_.empty() && has_input_ended_) phase_ = Phase::kFinishing;
+  if (phase_ != Phase::kOpen) {
+    input_.clear();
+    input_bytes_ = 0;
+  }
 }
 
 void Connection::take(Session::Action action) {
   if (auto* const transaction = std::get_if<Transaction>(&action)) {
     batch_.add(*transaction);
-    later_replies_.emplace_back();
+    queued_.push_back({session_.speaks_version_3()});
   } else if (const auto* const bytes = std::get_if<std::string>(&action)) {
-    reply(*bytes);
-  } else if (std::holds_alternative<Session::ListSlots>(action)) {
-    wants_slots_ = true;
+    reply(session_.speaks_version_3() ? resp::in_version_3(*bytes) : *bytes);
+  } else if (const auto* const deferred = std::get_if<Session::Deferred>(&action)) {
+    deferred_ = *deferred;
   } else {
     reply(resp::kOk);
     phase_ = Phase::kFinishing;
@@ -130,8 +148,12 @@ bool Connection::dispatch() {
   const bool has_leader = knows_leaders();
   if (!has_work() || (!has_leader && !has_given_up_)) return false;
   if (batch_.empty()) {
-    wants_slots_ = false;
-    reply(has_leader ? slots_reply(topology) : no_leader({}));
+    const Session::Deferred deferred = std::exchange(deferred_, nullptr);
+    reply(has_leader ? deferred(topology) : no_leader({}));
+    if (has_leader && deferred == asking_reply && !is_abandoned_) {
+      is_fenced_ = false;
+      asking_timer_.stop();
+    }
   } else if (!has_leader) {
     refuse_batch(no_leader);
   } else if (topology.is_leader && !is_fenced_) {
@@ -140,14 +162,16 @@ bool Connection::dispatch() {
       if (const auto self = weak.lock()) self->complete(outcome);
     });
   } else {
-    refuse_batch([&](const Transaction& refused) { return moved_reply(topology, refused); });
+    refuse_batch([&](const Transaction& refused) { return redirect(topology, refused); });
+    // A client that does not follow ASK needs a new connection to use this leader.
+    if (topology.is_leader) asking_timer_.start(kAskingTimeout);
   }
   return true;
 }
 
 void Connection::complete(const Outcome& outcome) {
-  // The timer may have answered the batch already.
-  if (!std::exchange(is_executing_, false)) return;
+  if (std::exchange(is_abandoned_, false)) return;
+  is_executing_ = false;
   answer(outcome.replies);
   if (outcome.is_rest_unknown && batch_.writes() > 0) refuse_batch(unknown_outcome);
   lost_turns_ = outcome.has_lost_conflicts ? lost_turns_ + 1 : 0;
@@ -159,7 +183,7 @@ void Connection::time_out() {
   if (phase_ == Phase::kLingering) return close();
   has_given_up_ = true;
   if (std::exchange(is_executing_, false)) {
-    is_fenced_ = true;
+    is_fenced_ = is_abandoned_ = true;
     if (batch_.writes() > 0) refuse_batch(unknown_outcome);
   }
   advance();
@@ -168,12 +192,14 @@ void Connection::time_out() {
 // Removes as many transactions from the batch as there are replies.
 void Connection::answer(const std::vector<std::string>& replies) {
   for (size_t i = 0; i < replies.size(); ++i) {
-    output_.append(replies[i]).append(later_replies_[i]);
-    later_bytes_ -= later_replies_[i].size();
+    const auto& [is_version_3, later_replies] = queued_[i];
+    is_version_3 ? output_ += resp::in_version_3(replies[i]) : output_ += replies[i];
+    output_ += later_replies;
+    later_bytes_ -= later_replies.size();
   }
   const auto count = static_cast<ptrdiff_t>(replies.size());
   batch_.remove_first(replies.size());
-  later_replies_.erase(later_replies_.begin(), later_replies_.begin() + count);
+  queued_.erase(queued_.begin(), queued_.begin() + count);
 }
 
 void Connection::refuse_batch(const std::function<std::string(const Transaction&)>& error) {
@@ -193,7 +219,7 @@ void Connection::reply(const std::string& bytes) {
   if (batch_.empty()) {
     output_ += bytes;
   } else {
-    later_replies_.back() += bytes;
+    queued_.back().later_replies += bytes;
     later_bytes_ += bytes.size();
   }
 }
@@ -237,7 +263,7 @@ void Connection::resume_sending(short flags) {
 // of slots, and its scans would miss a shard.
 bool Connection::knows_leaders() const {
   const Topology& topology = service_.topology;
-  return batch_.empty() && wants_slots_ ? topology.has_all_leaders() : !topology.leader().empty();
+  return batch_.empty() && deferred_ ? topology.has_all_leaders() : !topology.leader().empty();
 }
 
 bool Connection::is_output_full() const {

@@ -1,6 +1,7 @@
 // One client's socket, and the order of its requests and replies.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -29,7 +30,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   // Does whatever is possible now. Call it after the topology has changed.
   void advance();
-  // Answers the requests that it has taken and closes, after the store has shut down.
+  // Answers the requests that it has taken and closes. The store must not be executing them.
   void finish();
 
  private:
@@ -40,6 +41,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
     // Input is discarded for a moment, because closing on unread input could destroy the replies.
     kLingering,
     kClosed,
+  };
+
+  // What the reply to a transaction needs besides its outcome.
+  struct Queued {
+    bool is_version_3;
+    // The finished replies that follow it.
+    std::string later_replies{};
   };
 
   void receive();
@@ -58,15 +66,17 @@ class Connection : public std::enable_shared_from_this<Connection> {
   size_t unsent_bytes() const { return output_.size() - sent_bytes_; }
   bool knows_leaders() const;
   bool is_output_full() const;
-  bool has_work() const { return !batch_.empty() || wants_slots_; }
+  bool has_work() const { return !batch_.empty() || deferred_; }
 
   const Service& service_;
   const Descriptor socket_;
   std::function<void()> closed_;
-  Event readable_, writable_, timer_, password_timer_;
+  Event readable_, writable_, timer_, password_timer_, asking_timer_;
   Phase phase_ = Phase::kOpen;
 
-  std::string input_;
+  // In the pieces in which it has arrived.
+  std::deque<std::string> input_;
+  size_t input_bytes_ = 0;
   bool has_input_ended_ = false;
   Parser parser_;
   Session session_;
@@ -75,18 +85,20 @@ class Connection : public std::enable_shared_from_this<Connection> {
   size_t sent_bytes_ = 0;
 
   Batch batch_;
-  // For each transaction of the batch, the finished replies that follow its own.
-  std::vector<std::string> later_replies_;
+  // One for each transaction of the batch.
+  std::vector<Queued> queued_;
   size_t later_bytes_ = 0;
-  // CLUSTER SLOTS follows the batch.
-  bool wants_slots_ = false;
+  // CLUSTER SLOTS, CLUSTER NODES or ASKING follows the batch.
+  Session::Deferred deferred_ = nullptr;
   bool is_executing_ = false;
+  // The store still has a batch for which the timer has answered.
+  bool is_abandoned_ = false;
   // The consecutive outcomes with has_lost_conflicts.
   int lost_turns_ = 0;
   // The wait for a leader has timed out, so further requests do not wait until one is known.
   bool has_given_up_ = false;
   // A request was not executed, or may not have been. Nothing tells which later ones the client
-  // sent before it knew that, so this connection never executes again.
+  // sent before it knew that, so this connection executes no more until it sends ASKING.
   bool is_fenced_ = false;
 };
 

@@ -12,9 +12,14 @@ int slot_of(std::string_view key);
 size_t shard_of(int slot, size_t shards);
 std::string info_reply(const Topology& topology);
 std::string command_reply();
-// Needs the leaders of all shards.
+std::string cluster_info_reply(const Topology& topology);
+// These two need the leaders of all shards.
 std::string slots_reply(const Topology& topology);
-// Needs the leader of this shard.
-std::string moved_reply(const Topology& topology, const Transaction& transaction);
+std::string nodes_reply(const Topology& topology);
+std::string hidden_leader_text(const Topology& topology);
+std::string asking_reply(const Topology& topology);
+// Needs the leader of this shard. A leader sends the client back to itself with ASK, to which only
+// a client that has read that reply answers with ASKING.
+std::string redirect(const Topology& topology, const Transaction& transaction);
 
 }  // namespace kv

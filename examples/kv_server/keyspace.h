@@ -15,6 +15,13 @@
 
 namespace kv {
 
+// A replay must give the commands of a log the meaning that they had when it was written.
+enum class Format : uint8_t {
+  kFirst = 1,
+  // Adds compare-and-set, and shortens the cursors of SCAN.
+  kSecond = 2,
+};
+
 struct Entry {
   std::string value;
   // In milliseconds since 1970, or 0 if the key does not expire.
@@ -57,8 +64,10 @@ class Keyspace {
     return deadline != 0 && deadline < time;
   }
 
-  Keyspace(Rows& rows, int64_t time) : rows_(rows), now_(time) {}
+  Keyspace(Rows& rows, int64_t time, Format version = Format::kSecond)
+      : rows_(rows), now_(time), format_(version) {}
 
+  Format format() const { return format_; }
   int64_t now() const { return now_; }
   size_t bytes_read() const { return bytes_read_; }
 
@@ -84,13 +93,14 @@ class Keyspace {
 
   void remove(const std::string& key) { rows_.remove(row_key(key)); }
 
-  Scan scan(uint64_t cursor, size_t count) {
+  // The last `zero_bits` bits of the next cursor are 0.
+  Scan scan(uint64_t cursor, size_t count, int zero_bits = 0) {
     count = std::clamp<size_t>(count, 1, kMaxScanKeys);
     Scan result;
     std::vector<Rows::Row> rows = rows_.scan(first_row_at(cursor), "", count);
     if (rows.size() == count) {
-      // The next call begins at the next hash, so this one takes all keys with the last hash.
-      result.cursor = cursor_in(rows.back().key) + 1;
+      // This call also takes the keys between the last one and the next cursor.
+      result.cursor = ((cursor_in(rows.back().key) >> zero_bits) + 1) << zero_bits;
       const std::string before = result.cursor ? first_row_at(result.cursor) : "";
       for (Rows::Row& row : rows_.scan(rows.back().key + '\0', before, SIZE_MAX)) {
         rows.push_back(std::move(row));
@@ -127,6 +137,7 @@ class Keyspace {
 
   Rows& rows_;
   const int64_t now_;
+  const Format format_;
   size_t bytes_read_ = 0;
 };
 

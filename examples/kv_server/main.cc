@@ -123,7 +123,10 @@ void serve(const Options& options) {
   // The port comes first, so that a replica that cannot serve never joins its shard.
   auto listener = kv::listen_at(loop, options.bind, options.port);
   const auto store = kv::start_store(loop, options.process, options.files, options.announce);
-  kv::Server server({loop, *store, options.password, {}}, std::move(listener), options.max_clients);
+  kv::Topology unknown;
+  unknown.own_address = options.announce;
+  kv::Server server({loop, *store, options.password, unknown}, std::move(listener),
+                    options.max_clients);
   std::fprintf(stderr, "kv_server: clients connect to %s, %s a password\n",
                options.announce.c_str(), options.password.empty() ? "without" : "with");
   loop.run();

@@ -119,5 +119,19 @@ std::string bulk(std::string_view bytes) {
 
 std::string array(size_t count) { return '*' + std::to_string(count) + "\r\n"; }
 
+std::string in_version_3(std::string_view replies) {
+  std::string result;
+  while (!replies.empty()) {
+    size_t length = replies.find('\n') + 1;
+    const bool is_null = replies.substr(0, length) == kNull;
+    if (replies[0] == '$' && !is_null) {
+      length += parse_integer(replies.substr(1, length - 3)).value_or(0) + 2;
+    }
+    result += is_null ? "_\r\n" : replies.substr(0, length);
+    replies.remove_prefix(length);
+  }
+  return result;
+}
+
 }  // namespace resp
 }  // namespace kv

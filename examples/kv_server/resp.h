@@ -1,4 +1,4 @@
-// The Redis protocol, version 2: a parser for requests, and the encodings of replies.
+// The Redis protocol: a parser for requests, and the encodings of replies in version 2.
 #pragma once
 
 #include <cstddef>
@@ -59,6 +59,8 @@ std::string integer(int64_t value);
 std::string bulk(std::string_view bytes);
 // The elements follow this header.
 std::string array(size_t count);
+// The same replies in version 3, in which only the null differs among the types that we use.
+std::string in_version_3(std::string_view replies);
 
 }  // namespace resp
 }  // namespace kv

@@ -6,7 +6,10 @@
 #include <sys/socket.h>
 
 #include <cerrno>
+#include <cstdio>
 #include <cstring>
+
+#include "discovery.h"
 
 namespace kv {
 
@@ -34,6 +37,10 @@ Server::Server(Service service, Owned<evconnlistener> listener, size_t max_clien
   };
   evconnlistener_set_cb(listener_.get(), accepted, this);
   service_.store.watch([this](Topology topology) {
+    topology.own_address = service_.topology.own_address;
+    if (topology.hides_leader() && !service_.topology.hides_leader()) {
+      std::fprintf(stderr, "kv_server: %s\n", hidden_leader_text(topology).c_str());
+    }
     service_.topology = std::move(topology);
     for (const auto& [socket, connection] : connections_) connection->advance();
   });

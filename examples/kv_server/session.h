@@ -1,4 +1,4 @@
-// The meaning of one client's requests: the password, MULTI, and what needs no store.
+// The meaning of one client's requests: the password, the protocol, MULTI, and what needs no store.
 #pragma once
 
 #include <optional>
@@ -20,15 +20,18 @@ class Session {
   static constexpr size_t kMaxPasswordBytes = 1'024;
 
   struct Quit {};
-  struct ListSlots {};
+  // The reply must wait for the earlier requests, and until all leaders are known.
+  using Deferred = std::string (*)(const Topology&);
   // A string is a finished reply.
-  using Action = std::variant<std::string, Transaction, ListSlots, Quit>;
+  using Action = std::variant<std::string, Transaction, Deferred, Quit>;
 
   // With an empty password, anyone is admitted. The string must outlive the session.
   explicit Session(const std::string& password)
       : password_(password), is_admitted_(password.empty()) {}
 
   bool is_admitted() const { return is_admitted_; }
+  // For the reply to the last request.
+  bool speaks_version_3() const { return speaks_version_3_; }
   size_t max_request_bytes() const { return is_admitted_ ? kMaxRequestBytes : 65'536; }
   Action handle(Request request, const Topology& topology);
 
@@ -42,10 +45,17 @@ class Session {
   Action handle_local(const Request& request, const Topology& topology);
   Action handle_in_multi(Request request, const Command& command);
   std::string authenticate(const Request& request);
+  std::string greet(const Request& request, const Topology& topology);
+  std::string set_name(const std::string& name);
   std::string refuse(std::string_view name, const std::string& error);
 
+  static inline int64_t last_id_ = 0;
+
+  const int64_t id_ = ++last_id_;
   const std::string& password_;
   bool is_admitted_;
+  bool speaks_version_3_ = false;
+  std::string name_;
   std::optional<Multi> multi_;
 };
 

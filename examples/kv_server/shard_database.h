@@ -3,6 +3,7 @@
 
 #include <mako_raft/shard.h>
 
+#include <atomic>
 #include <mutex>
 
 #include "batch.h"
@@ -11,12 +12,15 @@
 namespace kv {
 
 // A log is the format, the leader's time and a batch of transactions. The response has a reply for
-// each transaction that was executed. A snapshot is the format, followed by keys and values.
+// each transaction that was executed. A snapshot is the number 1, followed by keys and values.
 class ShardDatabase {
  public:
-  static std::string log_of(int64_t now, const std::string& batch) {
-    return encode_number(kFormat, 1) + encode_number(now, 8) + batch;
+  static std::string log_of(Format format, int64_t now, const std::string& batch) {
+    return encode_number(static_cast<uint8_t>(format), 1) + encode_number(now, 8) + batch;
   }
+
+  // The leader's time in the last log that was applied.
+  int64_t last_time() const { return last_time_.load(std::memory_order_relaxed); }
 
   // Returns the response without changing anything, or nothing if the log meets an overdue key.
   std::optional<std::string> read(std::string_view log) {
@@ -31,7 +35,7 @@ class ShardDatabase {
   // Only partition 0 is used, so any others have empty snapshots.
   static mako_raft::ShardHost callbacks(const std::shared_ptr<ShardDatabase>& self) {
     mako_raft::ShardHost host;
-    host.format = kFormat;
+    host.format = kLogFormat;
     host.apply = [self](const mako_raft_committed_log& log) {
       return self->run({log.bytes, log.length}, MemoryTransaction::kReadWrite);
     };
@@ -51,14 +55,15 @@ class ShardDatabase {
   }
 
  private:
-  // A new command, encoding or limit needs a second format beside this one, which may be written
-  // only once ShardState::host_format allows it. See "Formats of the host" in docs/upgrading.md.
-  static constexpr uint32_t kFormat = 1;
+  // A new command, encoding or limit needs a further format, which may be written only once
+  // ShardState::host_format allows it. See "Formats of the host" in docs/upgrading.md.
+  static constexpr uint32_t kLogFormat = static_cast<uint32_t>(Format::kSecond);
+  static constexpr uint32_t kSnapshotFormat = 1;
   // The rest of a batch is left out once it has read this much, which bounds the response.
   static constexpr size_t kBatchReadBytes = 1 << 20;
 
-  static void check_format(uint64_t format) {
-    if (format == kFormat) return;
+  static Format check_format(uint64_t format, uint32_t newest) {
+    if (format >= 1 && format <= newest) return static_cast<Format>(format);
     throw std::runtime_error("the data is from a later version of kv_server, or another program");
   }
 
@@ -73,8 +78,9 @@ class ShardDatabase {
 
   std::string run(std::string_view log, MemoryTransaction::Access access) {
     Reader reader(log);
-    check_format(reader.number(1));
+    const Format format = check_format(reader.number(1), kLogFormat);
     const auto now = static_cast<int64_t>(reader.number(8));
+    if (access == MemoryTransaction::kReadWrite) last_time_.store(now, std::memory_order_relaxed);
     prefetch(reader);
     std::string response;
     Transaction transaction;
@@ -82,7 +88,7 @@ class ShardDatabase {
       Batch::decode(reader, transaction);
       const std::lock_guard lock(mutex_);
       MemoryTransaction rows(table_, access);
-      Keyspace keys(rows, now);
+      Keyspace keys(rows, now, format);
       try {
         append_string(response, execute(transaction, keys));
       } catch (const std::invalid_argument& limit) {
@@ -102,7 +108,7 @@ class ShardDatabase {
     };
     size_t index = 0;
     try {
-      output.write(encode_number(kFormat, 1));
+      output.write(encode_number(kSnapshotFormat, 1));
       for (; index < MemoryTable::kPages; release(index++)) {
         std::string bytes;
         for (const MemoryRow& row : captured_.page(index)) {
@@ -122,7 +128,7 @@ class ShardDatabase {
       const size_t length = Reader(header).number(4);
       return std::string(Reader(input.read(std::min(length, Rows::kMaxValueBytes))).take(length));
     };
-    check_format(Reader(input.read(1)).number(1));
+    check_format(Reader(input.read(1)).number(1), kSnapshotFormat);
     MemoryTable loaded;
     for (std::string header = input.read(4); !header.empty(); header = input.read(4)) {
       const std::string key = read_string(header);
@@ -146,6 +152,7 @@ class ShardDatabase {
   std::mutex mutex_;
   MemoryTable table_;
   MemoryTable captured_;
+  std::atomic<int64_t> last_time_ = 0;
 };
 
 }  // namespace kv

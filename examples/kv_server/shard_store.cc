@@ -23,6 +23,11 @@ constexpr std::chrono::seconds kBarrierTimeout{60};
 constexpr size_t kWritesPerRange = Keyspace::kMaxScanKeys / 4;
 // Batches share a log up to this size.
 constexpr size_t kSharedLogBytes = 32 << 10;
+// A replica that has just started may lead before it has heard every member's format.
+constexpr std::chrono::seconds kFormatTimeout{3};
+constexpr std::chrono::seconds kClockInterval{2};
+constexpr int64_t kMaxSkewMs = 10'000;
+constexpr std::chrono::minutes kWarningInterval{1};
 
 // A batch that is waiting for the result of its log.
 struct Waiter {
@@ -31,6 +36,7 @@ struct Waiter {
 };
 
 struct Log {
+  Format format = Format::kFirst;
   std::string batches;
   std::vector<Waiter> waiters;
 };
@@ -102,21 +108,20 @@ class ShardStore : public Store {
       : loop_(loop),
         process_(process),
         end_of_turn_(loop.base(), -1, 0, [this](short) { submit_logs(); }),
+        format_timer_(loop.base(), -1, 0, [this](short) { end_wait_for_format(); }),
+        clock_timer_(loop.base(), -1, 0, [this](short) { check_clock(); }),
         shard_(process, files, ShardDatabase::callbacks(database_)) {
     shard_.publish(address);
+    clock_timer_.start(kClockInterval);
   }
 
   void execute(const Batch& batch, Done done) override {
-    Waiter waiter{batch.size(), std::move(done)};
-    if (const size_t writes = batch.writes(); writes > 0) {
-      unswept_writes_ += writes;
-      return write(batch.bytes(), std::move(waiter));
+    if (batch.format() <= allowed_format_) return execute(batch, batch.format(), std::move(done));
+    if (const Batch first = batch.before_comparison(); !first.empty()) {
+      return execute(first, Format::kFirst, std::move(done));
     }
-    after(shard_.read_barrier(kBarrierTimeout),
-          [this, bytes = batch.bytes(), waiter = std::move(waiter)](const ShardResult& barrier) {
-            if (!barrier.is_ok()) return waiter.done(outcome_of_failure(barrier));
-            read(bytes, waiter);
-          });
+    waiting_for_format_.push_back(std::move(done));
+    is_format_overdue_ ? format_timer_.activate() : format_timer_.start(kFormatTimeout);
   }
 
   void sweep(const std::vector<uint64_t>& cursors, SweepDone done) override {
@@ -147,6 +152,50 @@ class ShardStore : public Store {
   }
 
  private:
+  void execute(const Batch& batch, Format format, Done done) {
+    Waiter waiter{batch.size(), std::move(done)};
+    if (const size_t writes = batch.writes(); writes > 0) {
+      unswept_writes_ += writes;
+      return write(batch.bytes(), format, std::move(waiter));
+    }
+    after(shard_.read_barrier(kBarrierTimeout),
+          [this, bytes = batch.bytes(), format,
+           waiter = std::move(waiter)](const ShardResult& barrier) {
+            if (!barrier.is_ok()) return waiter.done(outcome_of_failure(barrier));
+            read(bytes, format, waiter);
+          });
+  }
+
+  // Without a reply, a connection passes its batch to the store again.
+  void end_wait_for_format() {
+    Outcome outcome;
+    is_format_overdue_ = allowed_format_ == Format::kFirst;
+    if (is_format_overdue_) {
+      outcome.replies.push_back(resp::error(
+          "ERR compare-and-set needs format 2, which a member holds back; see mako-raft status"));
+    }
+    for (const Done& done : std::exchange(waiting_for_format_, {})) done(outcome);
+  }
+
+  // A log that is applied after a barrier was written at about that time, by the leader's clock.
+  void check_clock() {
+    const int64_t time = database_->last_time(), now = wall_clock();
+    const bool is_new = time != std::exchange(time_at_barrier_, std::nullopt).value_or(time);
+    if (is_new && (time > now + kMaxSkewMs || time < barrier_began_ - kMaxSkewMs)) {
+      std::fprintf(stderr,
+                   "kv_server: this machine's clock is about %" PRId64
+                   " s %s the leader's. Keys "
+                   "expire by the clock of whichever replica leads, so synchronize the clocks\n",
+                   std::abs(now - time) / 1000, now > time ? "ahead of" : "behind");
+      return clock_timer_.start(kWarningInterval);
+    }
+    barrier_began_ = now;
+    after(shard_.read_barrier(kClockInterval), [this](const ShardResult& barrier) {
+      if (barrier.is_ok()) time_at_barrier_ = database_->last_time();
+      clock_timer_.start(kClockInterval);
+    });
+  }
+
   // Removes about as many keys as `writes` requests may have given a deadline, before any later
   // batch. Each range is a log, because the rest of a log is left out after it has read 1 MiB.
   void catch_up_on_sweep(size_t writes) {
@@ -155,18 +204,19 @@ class ShardStore : public Store {
     }
   }
 
-  void read(const std::string& batch, const Waiter& waiter) {
-    const auto response = database_->read(ShardDatabase::log_of(wall_clock(), batch));
-    if (!response) return write(batch, waiter);
+  void read(const std::string& batch, Format format, const Waiter& waiter) {
+    const auto response = database_->read(ShardDatabase::log_of(format, wall_clock(), batch));
+    if (!response) return write(batch, format, waiter);
     Reader replies(*response);
     waiter.done(take_replies(replies, waiter.transactions));
   }
 
-  void write(const std::string& batch, Waiter waiter) {
+  void write(const std::string& batch, Format format, Waiter waiter) {
     // A log without waiters is a sweep, whose reply would be taken for that of this batch.
     const bool shares = !logs_.empty() && !logs_.back().waiters.empty() &&
                         logs_.back().batches.size() + batch.size() <= kSharedLogBytes;
     Log& log = shares ? logs_.back() : add_log();
+    log.format = std::max(log.format, format);
     log.batches += batch;
     log.waiters.push_back(std::move(waiter));
   }
@@ -179,7 +229,8 @@ class ShardStore : public Store {
   // Logs wait for a full queue in order, so that small ones cannot starve a large one.
   void submit_logs() {
     for (; !logs_.empty(); logs_.pop_front()) {
-      const std::string log = ShardDatabase::log_of(wall_clock(), logs_.front().batches);
+      const std::string log =
+          ShardDatabase::log_of(logs_.front().format, wall_clock(), logs_.front().batches);
       mako_raft::Pending receipt = shard_.try_submit(0, log);
       if (receipt.refusal() == MAKO_RAFT_QUEUE_FULL) {
         after(shard_.watch_queue(0, log.size()), [this](const ShardResult&) { submit_logs(); });
@@ -194,6 +245,8 @@ class ShardStore : public Store {
     after(shard_.watch_state(seen), [this](const ShardResult&) {
       try {
         const mako_raft::ShardState state = shard_.state();
+        allowed_format_ = state.host_format >= 2 ? Format::kSecond : Format::kFirst;
+        if (allowed_format_ == Format::kSecond) end_wait_for_format();
         changed_(topology_of(state, process_));
         watch_state(state.version);
       } catch (const mako_raft::ShardError&) {
@@ -212,7 +265,14 @@ class ShardStore : public Store {
 
   EventLoop& loop_;
   const std::string process_;
-  Event end_of_turn_;
+  Event end_of_turn_, format_timer_, clock_timer_;
+  // The time in the last log, if the last barrier of check_clock has succeeded, and when that
+  // began.
+  std::optional<int64_t> time_at_barrier_;
+  int64_t barrier_began_ = 0;
+  Format allowed_format_ = Format::kFirst;
+  std::vector<Done> waiting_for_format_;
+  bool is_format_overdue_ = false;
   std::function<void(Topology)> changed_;
   // The requests in transactions that write, since the last sweep.
   size_t unswept_writes_ = 0;

@@ -25,8 +25,12 @@ struct Topology {
   bool is_leader = false;
   size_t own_shard = 0;
   std::vector<Replicas> shards = std::vector<Replicas>(1);
+  // The server fills this in.
+  std::string own_address{};
 
   const std::string& leader() const { return shards[own_shard].leader; }
+  // Clients that are sent to the leader would come back here.
+  bool hides_leader() const { return !is_leader && !leader().empty() && leader() == own_address; }
   bool has_all_leaders() const {
     return std::none_of(shards.begin(), shards.end(),
                         [](const Replicas& shard) { return shard.leader.empty(); });

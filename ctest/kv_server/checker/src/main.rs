@@ -5,10 +5,11 @@
 //! order of its requests:
 //!
 //! ```text
-//! CONNECTION CALL_TIME RETURN_TIME|never get|set|append:KEY:VALUE...
+//! CONNECTION CALL_TIME RETURN_TIME|never STEP...
+//! STEP = get|differs|set|append:KEY:VALUE | swap:KEY:EXPECTED:VALUE
 //! ```
 //!
-//! A missing key has the empty value.
+//! A swap has no effect unless the key has the expected value. A missing key has the empty value.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -21,6 +22,8 @@ enum Access {
     Get,
     Set,
     Append,
+    Differs,
+    Swap(String),
 }
 
 #[derive(Clone, Debug)]
@@ -54,10 +57,12 @@ impl Store {
         next.executed.insert(operation.connection, operation.position + 1);
         for step in &operation.steps {
             let value = next.values.entry(step.key).or_default();
-            match step.access {
+            match &step.access {
                 Access::Get if *value != step.value => return None,
-                Access::Get => {}
-                Access::Set => value.clone_from(&step.value),
+                Access::Differs if *value == step.value => return None,
+                Access::Swap(expected) if value != expected => {}
+                Access::Get | Access::Differs => {}
+                Access::Set | Access::Swap(_) => value.clone_from(&step.value),
                 Access::Append => value.push_str(&step.value),
             }
         }
@@ -84,7 +89,9 @@ fn parse_step(text: &str) -> Result<Step, Box<dyn Error>> {
         ["get", key, value] => (Access::Get, key, value),
         ["set", key, value] => (Access::Set, key, value),
         ["append", key, value] => (Access::Append, key, value),
-        _ => return Err(format!("expected get|set|append:KEY:VALUE, not {text:?}").into()),
+        ["differs", key, value] => (Access::Differs, key, value),
+        ["swap", key, expected, value] => (Access::Swap(expected.to_owned()), key, value),
+        _ => return Err(format!("expected a step such as get:KEY:VALUE, not {text:?}").into()),
     };
     Ok(Step { access, key: key.parse()?, value: value.to_owned() })
 }
