@@ -29,10 +29,13 @@ pub(super) fn finish(world: &mut World) -> Checked {
     world.cx.settled(Phase::Recovery, began_us);
     compaction::check(world)?;
     world.cx.has_load = false;
-    await_commanded_transfer(world)?;
     // After pauses that have timed out under load, the leader delays the next one by up to this.
     let ms = SETTLE_MS + 32 * world.cx.plan.timing.pause_timeout_ms;
-    world.await_within("streams are equal when submissions stop", ms, |it| is_settled(it))?;
+    // A transfer waits for its target's replay, and the old leader may then reload and replay too.
+    for _ in 0..2 {
+        await_commanded_transfer(world)?;
+        world.await_within("streams are equal when submissions stop", ms, |it| is_settled(it))?;
+    }
     probe(world)?;
     adopt_if_needed(world)?;
     world.cx.is_audited = true;
