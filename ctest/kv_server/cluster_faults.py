@@ -32,7 +32,7 @@ class SplitPairs(History):
     """Has one key of each pair in each shard. Unlike the lists, it has pipelines and blind writes."""
 
     def command(self, name, key=0):
-        return SplitCommand(name, key, super().command(name, key).value)
+        return SplitCommand(**vars(super().command(name, key)))
 
     def read_everything(self, address):
         with closing(Session(self, address)) as session:

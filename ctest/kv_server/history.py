@@ -211,7 +211,9 @@ def _lines(operations: list[Operation]) -> list[str]:
     lines, connections = [], set()
     for it in reversed(operations):
         was_read = any(command.value and command.value in read for command in it.commands)
-        if not it.is_refused and (it.returned or was_read or compares or it.connection in connections):
+        if not it.is_refused and (
+            it.returned or was_read or compares or it.connection in connections
+        ):
             connections.add(it.connection)
             lines.append(
                 " ".join([f"{it.connection} {it.called} {it.returned or 'never'}", *it.steps])

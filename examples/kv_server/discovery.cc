@@ -81,15 +81,17 @@ std::string nodes_reply(const Topology& topology) {
   std::string text;
   for (size_t shard = 0; shard < shards; ++shard) {
     const Replicas& replicas = topology.shards[shard];
-    const auto node = [&](const std::string& address, const std::string& role) {
-      return id_of(address) + ' ' + address + "@0 " +
-             (address == topology.own_address ? "myself," : "") + role + " 0 0 " +
-             std::to_string(shard + 1) + " connected";
+    const auto add_node = [&](const std::string& address, const std::string& role) {
+      text.append(id_of(address)).append(" ").append(address).append("@0 ");
+      text.append(address == topology.own_address ? "myself," : "").append(role);
+      text.append(" 0 0 ").append(std::to_string(shard + 1)).append(" connected");
     };
-    text += node(replicas.leader, "master -") + ' ' + std::to_string(first_slot(shard, shards)) +
-            '-' + std::to_string(first_slot(shard + 1, shards) - 1) + '\n';
+    add_node(replicas.leader, "master -");
+    text += ' ' + std::to_string(first_slot(shard, shards)) + '-' +
+            std::to_string(first_slot(shard + 1, shards) - 1) + '\n';
     for (const std::string& follower : replicas.followers) {
-      text += node(follower, "slave " + id_of(replicas.leader)) + '\n';
+      add_node(follower, "slave " + id_of(replicas.leader));
+      text += '\n';
     }
   }
   return resp::bulk(text);
