@@ -621,6 +621,13 @@ typedef uint64_t (*mako_raft_persisted_callback)(void *context, uint32_t partiti
 // every call that returns true, even if the save has been cancelled meanwhile.
 typedef bool (*mako_raft_capture_callback)(void *context, uint32_t partition);
 
+// Completes the logs of a partition that were applied since the last call, of which `slot` is the
+// last. False stops this replica. What it has written to `reason` then says why.
+typedef bool (*mako_raft_end_batch_callback)(void *context,
+                                             uint32_t partition,
+                                             uint64_t slot,
+                                             struct mako_raft_output *reason);
+
 // A host with further callbacks. Zero it, set `base.size` to sizeof(mako_raft_extended_host), and
 // pass `&base` to the start.
 typedef struct mako_raft_extended_host {
@@ -655,6 +662,10 @@ typedef struct mako_raft_extended_host {
     uint64_t timestamp_limit;
     // The limit to assume for a member that has declared none. 0 means `timestamp_limit`.
     uint64_t unreported_timestamp_limit;
+    // Optional, so that many logs can share one transaction. Their receipts, and read barriers, wait
+    // until it has returned. The partition's thread calls it before it sleeps, stops or calls anything
+    // else, and at the latest after 1,024 logs, 4 MiB or 50 ms, but not after `try_apply` has failed.
+    mako_raft_end_batch_callback end_batch;
 } mako_raft_extended_host;
 
 #ifdef __cplusplus
@@ -1452,12 +1463,23 @@ mako_raft_status mako_raft_shard_begin_read_barrier(const struct mako_raft_shard
                                                     struct mako_raft_receipt **receipt);
 
 // For a host with its own files: they now hold all logs of `partition` up to `slot` durably, so the
-// Raft log may be compacted that far. It may be called inside `apply`.
+// Raft log may be compacted that far. It may be called inside a callback.
 //
 // Errors: MAKO_RAFT_INVALID for an unknown partition, or a slot that this replica has not reached.
 mako_raft_status mako_raft_shard_set_persisted(const struct mako_raft_shard *shard,
                                                uint32_t partition,
                                                uint64_t slot);
+
+// For a host with its own files: a snapshot of all partitions would now have about this size. The
+// replica leaves space for one, and warns if none would fit. Otherwise it assumes the size of the
+// last snapshot that it has seen since its start. It never blocks, and ignores 0.
+mako_raft_status mako_raft_shard_set_snapshot_bytes(const struct mako_raft_shard *shard,
+                                                    uint64_t bytes);
+
+// Stops this replica as a failed `try_apply` does. Any thread may call it, also inside a callback.
+// It never blocks, and does nothing once the replica has ended. `replica_failed` follows.
+mako_raft_status mako_raft_shard_fail(const struct mako_raft_shard *shard,
+                                      const char *reason);
 
 // For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
 // would no longer block. That happens inside this call if the outcome is known. Otherwise it happens

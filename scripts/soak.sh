@@ -170,7 +170,7 @@ end=$(( began + minutes * 60 ))
 run_batches() {
     local first=$(( began * 1000 + $1 * batch )) output="$work/output$1" profile command
     while :; do
-        for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank undo cluster doubt promise; do
+        for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank undo cluster doubt promise own-files; do
             [ "$(date +%s)" -lt "$end" ] || return 0
             command=(--profile "$profile" --first "$first" --seeds "$batch")
             if ! "$work/simulate" "${command[@]}" --records "$work/records" >"$output" 2>&1; then

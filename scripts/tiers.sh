@@ -17,6 +17,7 @@ long_rust_tests=(
   takeover::seeds_pass_
   takeover::a_cluster_serves_with_any_one_link_
   histories::a_replica_that_contradicts_a_restored_majority_
+  repair::an_adopted_snapshot_is_deleted_
   damage::the_same_holds_with_reused_segments
   the_service_is_measured_
   page::the_page_
@@ -48,6 +49,7 @@ smoke_tests='
   kv_server.(the_data_of_|a_bad_write_is_found_) kv_server
   kv_server.(a_database_that_outgrows_|a_leader_with_a_frozen_disk_) kv_server
   mako_kv_server.(redis_cli_|nothing_is_executed_after_a_redirect) mako_kv_server
+  sqlite_service.(an_existing_database_|sql_has_the_same_) sqlite_service
   examples.three_replicas_and_one_is_killed_c$ example_c
   cluster.(steady|mako_model|kill_the_leader_under_load|learner|bad_input|bad_files)$ node own_names
   bursts.(.*a_burst|a_batch_under_the_lock) burst_host

@@ -80,7 +80,7 @@ pub use mako_raft_storage::storage;
 pub use mako_raft_transport::{memory, tls, transport};
 
 #[doc(inline)]
-pub use shard::{Applied, Declarations, Error, Execution, Host, HostError, Log, Pending, Shard, State};
+pub use shard::{Applied, Batch, Declarations, Error, Execution, Host, HostError, Log, Pending, Shard, State};
 #[doc(inline)]
 pub use shard::{Cancellation, Channel, ChannelError, Cluster, Digest, ExecutionStart, SaveMode, Worker, WorkerGate};
 #[doc(hidden)]

@@ -1,4 +1,5 @@
 # The tests of examples/kv_server. Each function test_NAME in test_*.py becomes the test kv_server.NAME.
+# Those in test_sqlite.py are about examples/sqlite, and become sqlite_service.NAME.
 # Those that apply to any store also become mako_kv_server.NAME, which runs on the stand-in for Mako.
 
 find_package(PkgConfig QUIET)
@@ -9,7 +10,15 @@ endif()
 find_program(MAKO_RAFT_KV_PYTHON python3 HINTS /usr/bin)
 execute_process(COMMAND "${MAKO_RAFT_KV_PYTHON}" -c "import pytest" RESULT_VARIABLE lacks_pytest ERROR_QUIET)
 
-set(environment PYTHONDONTWRITEBYTECODE=1 PYTEST_DISABLE_PLUGIN_AUTOLOAD=1)
+function(mako_raft_plant copy source old new)
+  add_custom_command(OUTPUT ${copy}
+    COMMAND "${CMAKE_COMMAND}" -D "SOURCE=${source}" -D COPY=${copy} -D "OLD=${old}" -D "NEW=${new}"
+            -P "${CMAKE_CURRENT_SOURCE_DIR}/plant.cmake"
+    DEPENDS "${source}" plant.cmake
+    VERBATIM)
+endfunction()
+
+set(environment PYTHONDONTWRITEBYTECODE=1 PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 "KV_MAKO_RAFT=${MAKO_RAFT_COMMAND}")
 if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
   set(example "${MAKO_RAFT_ROOT}/examples/kv_server")
   add_subdirectory("${example}" example)
@@ -17,11 +26,9 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
   add_executable(kv_fuzz_replay fuzz_replay.cc fuzz_target.cc)
   target_link_libraries(kv_fuzz_replay PRIVATE kv_commands)
 
-  add_custom_command(OUTPUT stale_store.cc
-    COMMAND "${CMAKE_COMMAND}" -D "SOURCE=${example}/shard_store.cc" -D COPY=stale_store.cc
-            -P "${CMAKE_CURRENT_SOURCE_DIR}/plant.cmake"
-    DEPENDS "${example}/shard_store.cc" plant.cmake
-    VERBATIM)
+  # A replica that believes that it leads reads without a barrier, which the history test must find.
+  mako_raft_plant(stale_store.cc "${example}/shard_store.cc"
+    "shard_.read_barrier(kBarrierTimeout)" "shard_.watch_state(UINT64_MAX)")
   foreach(kind stale losing)
     add_executable(kv_${kind}_server ${kind}_store.cc "$<FILTER:$<TARGET_OBJECTS:kv_server>,EXCLUDE,/shard_store[.]cc>")
     target_link_libraries(kv_${kind}_server PRIVATE kv_commands MakoRaft::mako_raft PkgConfig::LIBEVENT Threads::Threads)
@@ -60,13 +67,35 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
     "KV_FAST_CLOCK=$<TARGET_FILE:kv_fast_clock>"
     "KV_FAILING_SYNC=$<TARGET_FILE:failing_sync>"
     "KV_FUZZ_REPLAY=$<TARGET_FILE:kv_fuzz_replay>"
-    "KV_CHECKER=${CMAKE_CURRENT_BINARY_DIR}/checker/release/kv-history-checker"
-    "KV_MAKO_RAFT=${MAKO_RAFT_COMMAND}")
+    "KV_CHECKER=${CMAKE_CURRENT_BINARY_DIR}/checker/release/kv-history-checker")
+endif()
+
+find_package(SQLite3 3.35 QUIET)
+if(SQLite3_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
+  set(example "${MAKO_RAFT_ROOT}/examples/sqlite")
+  add_executable(sqlite_service "${example}/main.cc")
+  # One commits after each log, and the other never reports its files.
+  mako_raft_plant(unbatched.cc "${example}/main.cc" "host.end_batch = [this]"
+    "host.apply = [this, apply = host.apply](const mako_raft_committed_log& log) { \
+       return std::get<0>(std::tuple{apply(log), (database_.commit(log.slot, report_), 0)})$<SEMICOLON> }$<SEMICOLON> \
+     std::ignore = [this]")
+  mako_raft_plant(silent.cc "${example}/main.cc" "shard_.set_persisted(0, slot)" "std::ignore = slot")
+  foreach(kind unbatched silent)
+    add_executable(sqlite_${kind} ${kind}.cc)
+    string(TOUPPER ${kind} name)
+    list(APPEND environment "SQLITE_${name}=$<TARGET_FILE:sqlite_${kind}>")
+  endforeach()
+  foreach(target sqlite_service sqlite_unbatched sqlite_silent)
+    target_include_directories(${target} PRIVATE "${example}")
+    target_link_libraries(${target} PRIVATE MakoRaft::mako_raft SQLite::SQLite3 Threads::Threads)
+    target_compile_features(${target} PRIVATE cxx_std_17)
+    mako_raft_strict(${target})
+  endforeach()
 endif()
 
 function(mako_raft_kv_test server test_file case)
   if(lacks_pytest OR NOT TARGET ${server})
-    add_test(NAME ${server}.${case} COMMAND sh -c "echo 'libevent or pytest is missing' && exit 77")
+    add_test(NAME ${server}.${case} COMMAND sh -c "echo 'libevent, SQLite or pytest is missing' && exit 77")
   else()
     add_test(NAME ${server}.${case}
       COMMAND "${MAKO_RAFT_KV_PYTHON}" -m pytest -qs -rs --tb=short -p no:cacheprovider "${test_file}::test_${case}")
@@ -81,7 +110,10 @@ foreach(test_file IN LISTS test_files)
   file(STRINGS "${test_file}" cases REGEX "^def test_")
   list(TRANSFORM cases REPLACE "^def test_([a-z0-9_]+).*" "\\1")
   foreach(case IN LISTS cases)
-    if(test_file MATCHES "/test_(cluster|mako_store)[.]py$")
+    if(test_file MATCHES "/test_sqlite[.]py$")
+      mako_raft_kv_test(sqlite_service "${test_file}" ${case})
+      continue()
+    elseif(test_file MATCHES "/test_(cluster|mako_store)[.]py$")
       mako_raft_kv_test(mako_kv_server "${test_file}" ${case})
       set_tests_properties(mako_kv_server.${case} PROPERTIES TIMEOUT 600)
       continue()
@@ -94,6 +126,7 @@ foreach(test_file IN LISTS test_files)
 endforeach()
 set_tests_properties(kv_server.histories_are_linearizable_through_100_faults PROPERTIES TIMEOUT 900 COST 100)
 set_tests_properties(kv_server.100_restores_keep_their_promise_after_faults PROPERTIES TIMEOUT 900 COST 95)
+set_tests_properties(sqlite_service.an_import_of_300_mb_survives_100_faults PROPERTIES TIMEOUT 1200 COST 100)
 foreach(disk each_disk a_shared_disk)
   set_tests_properties(kv_server.twenty_times_the_size_of_${disk}_is_written PROPERTIES TIMEOUT 600 COST 90)
 endforeach()

@@ -107,6 +107,28 @@ void only_an_exception_from_apply_stops_the_replica() {
   CHECK(throws(MAKO_RAFT_INTERNAL, "disk is full", [&] { shard.shutdown(); }));
 }
 
+void a_host_with_its_own_files_reports_and_fails() {
+  for (const bool fails_in_batch : {true, false}) {
+    std::promise<std::string> failure;
+    ShardHost host = register_host(std::make_shared<std::string>());
+    host.replica_failed = [&](const char* reason) { failure.set_value(reason); };
+    host.end_batch = [](uint32_t, uint64_t slot) {
+      if (slot == 2) throw std::runtime_error("the commit has failed");
+    };
+    const Shard shard("a", 1, members(), {}, host);
+    CHECK(shard.submit(0, "x").wait().is_ok());
+    shard.set_persisted(0, 1);
+    CHECK(throws(MAKO_RAFT_INVALID, "only reached slot 1", [&] { shard.set_persisted(0, 2); }));
+    CHECK(mako_raft_shard_fail(shard.handle(), nullptr) == MAKO_RAFT_INVALID);
+    if (fails_in_batch) {
+      CHECK(shard.submit(0, "y").wait().status == MAKO_RAFT_OUTCOME_UNKNOWN);
+    } else {
+      shard.fail("the commit has failed \xff");
+    }
+    CHECK(failure.get_future().get().find("the commit has failed") != std::string::npos);
+  }
+}
+
 void the_c_structure_describes_any_host() {
   mako_raft_extended_host host{};
   host.base.executes_before_submit = true;
@@ -152,6 +174,7 @@ int main() {
   results_are_awaited_or_notified();
   a_failed_start_releases_the_host();
   only_an_exception_from_apply_stops_the_replica();
+  a_host_with_its_own_files_reports_and_fails();
   the_c_structure_describes_any_host();
   the_exit_waits_for_a_notification();
 }

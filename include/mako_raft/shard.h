@@ -110,6 +110,21 @@ class Shard {
     detail::throw_unless_ok(mako_raft_shard_publish(handle_, value.c_str()));
   }
 
+  // For a host with its own files: they durably hold all logs of the partition through `slot`.
+  void set_persisted(uint32_t partition, uint64_t slot) const {
+    detail::throw_unless_ok(mako_raft_shard_set_persisted(handle_, partition, slot));
+  }
+
+  // For the same host: a snapshot would now have about this size.
+  void set_snapshot_bytes(uint64_t bytes) const noexcept {
+    mako_raft_shard_set_snapshot_bytes(handle_, bytes);
+  }
+
+  // Stops the replica, as an exception from `apply` does.
+  void fail(const std::string& reason) const noexcept {
+    mako_raft_shard_fail(handle_, reason.c_str());
+  }
+
   // Unlike the destructor, it reports if the replica had stopped itself.
   void shutdown() const { detail::throw_unless_ok(mako_raft_shard_shutdown(handle_)); }
 

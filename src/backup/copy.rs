@@ -108,13 +108,7 @@ impl<W: Write> Copier<W> {
         }
         let required = required.max(complete_at);
         if base < holdings.entries_after.min(required) {
-            return Err(format!(
-            "no complete backup is possible: the Raft log is compacted up to entry {}, and no \
-                 stored snapshot reaches that far. The host needs snapshot callbacks; if it has them, \
-                 back up a replica whose database is complete",
-            holdings.entries_after
-        )
-        .into());
+            return Err(missing_snapshot(holdings.entries_after).into());
         }
         holdings.commit = holdings.commit.max(base);
         // The findings concern only the old shard, and earlier releases could not read them.
@@ -165,6 +159,14 @@ impl<W: Write> Copier<W> {
         }
         Ok(self.writer.entries(&entries)?)
     }
+}
+
+pub(super) fn missing_snapshot(entries_after: LogIndex) -> String {
+    format!(
+        "no complete backup is possible: the Raft log is compacted up to entry {entries_after}, and \
+         no stored snapshot reaches that far. Back up a running replica whose database is complete; \
+         its host needs snapshot callbacks. If only a host's own files remain, see mako-raft import"
+    )
 }
 
 /// The entry that opens `epoch`, which must come after everything that the snapshot contains.

@@ -8,11 +8,11 @@
 use raft::eraftpb::{ConfState, Entry, EntryType};
 
 use super::history::control;
-use crate::ids::{Level, LogIndex, PartitionId};
+use crate::ids::{Level, LogIndex, PartitionId, Slot, Term};
 use crate::types::cluster::{ClusterEntry, Opening, Place};
 use crate::types::control::Control;
 use crate::types::lineage::Member;
-use crate::types::log_start::LogStart;
+use crate::types::log_start::{LogStart, StreamStart};
 use crate::types::payload::{with_control_body, Payload};
 use crate::types::snapshot::{Epoch, Manifest};
 
@@ -109,5 +109,28 @@ pub fn restored_log_start(old: &LogStart, me: Member) -> LogStart {
         checks: Default::default(),
         origin: None,
         ..old.clone()
+    }
+}
+
+/// The log start of a shard whose only member is `me`, and whose host has its own files at `slots`.
+pub fn imported_log_start(slots: &[(PartitionId, Slot)], me: Member) -> LogStart {
+    let stream = |&(partition, last_slot): &_| StreamStart { partition, last_slot, open: None };
+    LogStart {
+        index: LogIndex(1),
+        term: Term(1),
+        level: Level::LOG_STARTS,
+        configuration: ConfState { voters: vec![me.id.get()], ..ConfState::default() },
+        members: vec![me],
+        highest_member: me.id,
+        streams: slots.iter().map(stream).collect(),
+        preferred: None,
+        wishes: Vec::new(),
+        table: None,
+        epoch: Default::default(),
+        provenance: Default::default(),
+        timestamps: Default::default(),
+        complete_at: LogIndex(0),
+        checks: Default::default(),
+        origin: None,
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::copy::{copy, copy_through, Source};
+use super::copy::{copy, copy_through, missing_snapshot, Source};
 use super::directory::DirectorySource;
 use super::error::BackupError;
 use super::format::Summary;
@@ -38,7 +38,7 @@ pub fn from_replica(
     if data_dir.is_empty() {
         return from_memory(replica, &before, settings, output);
     }
-    let mut source = open_directory(replica, &data_dir, &before)?;
+    let mut source = open_complete(replica, Path::new(OsStr::from_bytes(&data_dir)))?;
     let commit = source.holdings().commit;
     copy(&mut source, commit, output)
 }
@@ -55,9 +55,7 @@ pub fn from_memory_through(
     output: impl Write,
 ) -> Result<Summary, BackupError> {
     let before = holdings(replica)?;
-    if before.snapshot_index() < before.entries_after {
-        replica.take_snapshot()?;
-    }
+    ensure_snapshot(replica)?;
     let fetch = |request: &str| replica.fetch(request);
     let (mut source, mut is_open) = (MemorySource::open(&fetch)?, false);
     while !is_open {
@@ -67,12 +65,43 @@ pub fn from_memory_through(
     copy_through(&mut source, before.commit, Some(epoch), output)
 }
 
+/// Opens the data directory of a running replica. If its host has its own files, the Raft log is
+/// compacted without a snapshot, so one is taken first.
+pub fn open_complete(
+    replica: &dyn RunningReplica,
+    data_dir: &Path,
+) -> Result<DirectorySource, String> {
+    let before = holdings(replica)?;
+    let mut failure = None;
+    if before.snapshot.is_some() || !before.lacks_snapshot() {
+        let opened = open_directory(replica, data_dir, &before);
+        let is_complete = opened.as_ref().is_ok_and(|it| !it.holdings().lacks_snapshot());
+        // A compaction may have come in between.
+        if is_complete || !holdings(replica)?.lacks_snapshot() {
+            return opened;
+        }
+        failure = opened.err();
+    }
+    if let Err(refusal) = replica.take_snapshot() {
+        let cause = failure.unwrap_or_else(|| missing_snapshot(before.entries_after));
+        return Err(format!("{cause}\nA new snapshot was not taken: {refusal}"));
+    }
+    open_directory(replica, data_dir, &holdings(replica)?)
+}
+
+/// Takes the snapshot that a backup needs, if the replica lacks it.
+pub fn ensure_snapshot(replica: &dyn RunningReplica) -> Result<(), String> {
+    match holdings(replica)?.lacks_snapshot() {
+        true => replica.take_snapshot(),
+        false => Ok(()),
+    }
+}
+
 fn open_directory(
     replica: &dyn RunningReplica,
-    data_dir: &[u8],
+    data_dir: &Path,
     before: &Holdings,
 ) -> Result<DirectorySource, String> {
-    let data_dir = Path::new(OsStr::from_bytes(data_dir));
     let source = replica.open_directory(data_dir, before.commit)?;
     if source.holdings().lineage != before.lineage {
         let path = data_dir.display();

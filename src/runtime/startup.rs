@@ -249,11 +249,14 @@ fn open_replica(
     if let Some(recovered) = &mut storage.recovered {
         recovered.host_has = host_has.collect();
     } else if let Some((partition, slot)) = host_has.next() {
+        let slots: Vec<_> = persisted.iter().map(|(_, slot)| slot.to_string()).collect();
         return Err(StartError::Replica(format!(
             "the host's own files have logs through slot {slot} of partition {partition} \
              (Host::persisted or mako_raft_set_persisted), but this replica has no Raft log on disk; \
              start it with the data directory (raft.data_dir) that belongs to those files, or with \
-             empty files and slot 0"
+             empty files and slot 0. To create a new shard from these files, run `mako-raft import \
+             --slots {}` for this replica alone",
+            slots.join(",")
         )));
     }
     let spill_bytes = config.snapshots.spill_bytes / config.groups.len() as u64;

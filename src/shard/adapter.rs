@@ -1,12 +1,14 @@
 //! Connects a [`Host`] to the runtime.
 
+use std::collections::VecDeque;
 use std::io::{self, BufReader, Read};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
 
 use super::error::Error;
-use super::host::{Execution, Host, Log};
+use super::host::{Batch, Execution, Host, Log};
+use super::own_files::Persisted;
 use super::receipts::{Applied, Receipts, RECEIPT_BYTES};
 use super::saver::PartitionSaver;
 use super::state::StateWatch;
@@ -26,8 +28,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 /// What the handle shares with the apply worker of one partition.
 pub(super) struct PartitionLink {
     pub receipts: Receipts,
-    /// The last slot in the host's own files.
-    pub persisted: AtomicU64,
+    pub persisted: Persisted,
 }
 
 pub(super) struct Adapter {
@@ -36,10 +37,13 @@ pub(super) struct Adapter {
     has_snapshots: bool,
     save_mode: SaveMode,
     savers: Vec<PartitionSaver>,
+    has_batches: bool,
     has_digest: bool,
     has_undo: bool,
     declarations: Declarations,
     links: Arc<[PartitionLink]>,
+    /// What the host has given since the event loop last looked, or 0.
+    snapshot_bytes: Arc<AtomicU64>,
     state: Arc<StateWatch>,
 }
 
@@ -48,7 +52,7 @@ impl Adapter {
     pub fn new(host: Arc<dyn Host>, partitions: u32, state: Arc<StateWatch>) -> Self {
         let link = |partition| PartitionLink {
             receipts: Receipts::default(),
-            persisted: host.persisted(partition).into(),
+            persisted: Persisted::claimed(host.persisted(partition)),
         };
         let links = (0..partitions).map(link).collect();
         let save_mode = host.save_mode();
@@ -58,11 +62,13 @@ impl Adapter {
             savers: (0..partitions).map(saver).collect(),
             execution: host.execution(),
             has_snapshots: host.has_snapshots(),
+            has_batches: host.has_batches(),
             has_digest: host.has_digest(),
             has_undo: host.has_undo(),
             declarations: host.declarations(),
             host,
             links,
+            snapshot_bytes: Arc::default(),
             state,
         }
     }
@@ -70,6 +76,10 @@ impl Adapter {
     /// One for each partition of the shard.
     pub fn links(&self) -> Arc<[PartitionLink]> {
         self.links.clone()
+    }
+
+    pub fn snapshot_bytes(&self) -> Arc<AtomicU64> {
+        self.snapshot_bytes.clone()
     }
 
     /// A load moves the host's files, and an idle partition has no later log to report that with.
@@ -81,7 +91,7 @@ impl Adapter {
                  has loaded a snapshot at slot {loaded}; save and load the slot with the data"
             ));
         }
-        self.link(partition).persisted.store(persisted, Ordering::Release);
+        self.link(partition).persisted.report(persisted);
         Ok(())
     }
 
@@ -136,7 +146,15 @@ impl RuntimeHost for Adapter {
     }
 
     fn persisted(&self, partition: PartitionId) -> Slot {
-        Slot(self.link(partition).persisted.load(Ordering::Acquire))
+        Slot(self.link(partition).persisted.slot())
+    }
+
+    fn is_only_claimed(&self, partition: PartitionId) -> bool {
+        self.link(partition).persisted.is_only_claimed()
+    }
+
+    fn take_snapshot_bytes(&self) -> Option<u64> {
+        Some(self.snapshot_bytes.swap(0, Ordering::Relaxed)).filter(|&bytes| bytes > 0)
     }
 
     fn state_changed(&self, state: ReplicaState) {
@@ -165,7 +183,7 @@ impl RuntimeHost for Adapter {
     }
 
     fn applier(self: Arc<Self>, partition: PartitionId) -> Box<dyn Applier> {
-        Box::new(HostApplier { adapter: self, partition, last_own: Applied::default() })
+        Box::new(HostApplier { adapter: self, partition, results: VecDeque::new() })
     }
 
     fn lost(&self, partition: PartitionId, tickets: Range<u64>, loss: Loss) {
@@ -193,7 +211,7 @@ impl RuntimeHost for Adapter {
         reader: &mut StateReader,
     ) -> Result<(), String> {
         // The load may take the files back, so the later logs must not be compacted meanwhile.
-        self.link(partition).persisted.fetch_min(slot.0, Ordering::Release);
+        self.link(partition).persisted.limit(slot.0);
         let mut input = BufReader::with_capacity(BUFFER_BYTES, Input(reader));
         // The checksum is verified at the end, which a host that knows its length never reads.
         let loaded = self.host.load(partition.0, &mut input);
@@ -230,8 +248,8 @@ impl RuntimeHost for Adapter {
 struct HostApplier {
     adapter: Arc<Adapter>,
     partition: PartitionId,
-    /// The result for the next receipt.
-    last_own: Applied,
+    /// For the next receipts. Only a batch has more than one.
+    results: VecDeque<Applied>,
 }
 
 impl Drop for HostApplier {
@@ -253,23 +271,34 @@ impl Applier for HostApplier {
             cut,
             persisted,
         };
-        let response = self.adapter.host.try_apply(log).map_err(|error| describe(&*error))?;
+        let applied = self.adapter.host.try_apply(log);
+        let response = applied.map_err(|error| describe("apply the log", &*error))?;
         if is_own {
-            self.last_own = Applied { slot, response };
+            self.results.push_back(Applied { slot, response });
         }
         Ok(())
     }
 
+    fn has_batches(&self) -> bool {
+        self.adapter.has_batches
+    }
+
+    fn end_batch(&mut self, Slot(slot): Slot) -> Result<(), String> {
+        let persisted = Some(&self.adapter.link(self.partition).persisted);
+        let batch = Batch { partition: self.partition.0, slot, persisted };
+        self.adapter.host.end_batch(batch).map_err(|error| describe("end the batch", &*error))
+    }
+
     fn delivered(&mut self, ticket: u64) {
-        let applied = std::mem::take(&mut self.last_own);
+        let applied = self.results.pop_front().expect("the log has been applied");
         self.adapter.link(self.partition).receipts.decide(ticket, Ok(applied));
     }
 }
 
 /// The host's error with all its causes.
-fn describe(error: &(dyn std::error::Error + 'static)) -> String {
+fn describe(action: &str, error: &(dyn std::error::Error + 'static)) -> String {
     let chain = std::iter::successors(Some(error), |error| error.source());
-    chain.fold("the host cannot apply the log".to_owned(), |text, error| format!("{text}: {error}"))
+    chain.fold(format!("the host cannot {action}"), |text, error| format!("{text}: {error}"))
 }
 
 struct Input<'a>(&'a mut StateReader);

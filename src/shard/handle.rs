@@ -2,7 +2,6 @@
 
 use std::io::Write;
 use std::path::Path;
-use std::sync::atomic::Ordering;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -264,16 +263,36 @@ impl Shard {
             self.links.get(partition as usize).filter(|_| self.instance.is_searching())
         {
             // The replica will start from this slot, so a lower one would deliver logs again.
-            return match link.persisted.load(Ordering::Acquire) {
-                first if slot > first => Err(Error::Invalid(format!(
+            let first = link.persisted.slot();
+            if slot > first {
+                return Err(Error::Invalid(format!(
                     "partition {partition} is still at slot {first}, not {slot}: {SEARCHING}"
-                ))),
-                _ => Ok(()),
-            };
+                )));
+            } else if slot == first {
+                link.persisted.report(slot);
+            }
+            return Ok(());
         }
         self.partition(partition)?.check_persisted(Slot(slot)).map_err(Error::Invalid)?;
-        self.links[partition as usize].persisted.store(slot, Ordering::Release);
+        self.links[partition as usize].persisted.report(slot);
         Ok(())
+    }
+
+    /// For a host with its own files: a snapshot of all partitions would now have about this size.
+    /// The replica leaves space for one, and warns if none would fit. Otherwise it assumes the size
+    /// of the last snapshot that it has seen since its start. The call never blocks, and ignores 0.
+    pub fn set_snapshot_bytes(&self, bytes: u64) {
+        self.instance.set_snapshot_bytes(bytes);
+    }
+
+    /// Stops this replica as an error of [`Host::try_apply`] does, for example after the host's
+    /// database has failed on another thread. It never blocks, and does nothing once the replica has
+    /// ended. [`Host::replica_failed`] follows.
+    pub fn fail(&self, reason: &str) {
+        if self.state().is_ok() {
+            let reason = reason.replace(char::is_control, " ");
+            self.instance.runtime.failure_cell().report(format!("the host has failed: {reason}"));
+        }
     }
 
     fn partition(&self, partition: u32) -> Result<&Arc<Partition>, Error> {

@@ -1,8 +1,8 @@
 //! The trait that a host implements.
 
 use std::io::{self, Read, Write};
-use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::own_files::Persisted;
 use crate::runtime::ExecutionStart;
 use crate::runtime::{Cancellation, Cluster, Declarations};
 use crate::types::digest::Digest;
@@ -53,7 +53,7 @@ pub struct Log<'a> {
     /// If set, replay only its transactions with timestamps up to this one, which may be none. The
     /// others may depend on a transaction that was lost with a former leader.
     pub cut: Option<u64>,
-    pub(super) persisted: Option<&'a AtomicU64>,
+    pub(super) persisted: Option<&'a Persisted>,
 }
 
 impl<'a> Log<'a> {
@@ -66,7 +66,32 @@ impl<'a> Log<'a> {
     /// partition. See [`super::Shard::set_persisted`].
     pub fn mark_persisted(&self) {
         if let Some(persisted) = self.persisted {
-            persisted.store(self.slot, Ordering::Release);
+            persisted.report(self.slot);
+        }
+    }
+}
+
+/// The logs of one partition that were applied since the last [`Host::end_batch`].
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Batch<'a> {
+    /// Their partition.
+    pub partition: u32,
+    /// The slot of the last one.
+    pub slot: u64,
+    pub(super) persisted: Option<&'a Persisted>,
+}
+
+impl Batch<'_> {
+    /// For the unit tests of a host.
+    pub fn new(partition: u32, slot: u64) -> Self {
+        Self { partition, slot, persisted: None }
+    }
+
+    /// As [`Log::mark_persisted`], for the last log of the batch.
+    pub fn mark_persisted(&self) {
+        if let Some(persisted) = self.persisted {
+            persisted.report(self.slot);
         }
     }
 }
@@ -125,6 +150,23 @@ pub trait Host: Send + Sync + 'static {
     /// in the response instead, or every replica will stop at it.
     fn try_apply(&self, log: Log<'_>) -> Result<Vec<u8>, HostError> {
         Ok(self.apply(log))
+    }
+
+    /// Asked once, at the start. Return `true` if the host implements [`Host::end_batch`].
+    fn has_batches(&self) -> bool {
+        false
+    }
+
+    /// Completes the logs that were applied since the last call, for example by committing one
+    /// transaction for all of them. Their receipts, and read barriers, wait until it has returned.
+    ///
+    /// The partition's thread calls it before it sleeps, stops or calls anything else, and at the
+    /// latest after 1,024 logs, 4 MiB or 50 ms. It is not called after `try_apply` has failed.
+    ///
+    /// # Errors
+    /// An error stops this replica. The outcome of the batch's own logs is then unknown.
+    fn end_batch(&self, _batch: Batch<'_>) -> Result<(), HostError> {
+        Ok(())
     }
 
     /// Writes the state of `partition`. No log of any partition is applied meanwhile, so all

@@ -2,7 +2,7 @@
 //! stand-in of `search.rs`, which a thread replaces once the process has been found.
 
 use std::ops::Deref;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -37,6 +37,7 @@ pub(crate) struct Launch {
     replica: OnceLock<Arc<Lifecycle>>,
     state: Arc<StateWatch>,
     links: Arc<[PartitionLink]>,
+    snapshot_bytes: Arc<AtomicU64>,
     cluster: Option<Cluster>,
     /// The refusals during the search. The replica must learn of them, because the host may have
     /// executed those logs. `replica` is set under this lock.
@@ -102,8 +103,19 @@ impl Launch {
 
     fn new(state: Arc<StateWatch>, adapter: &Adapter, cluster: Option<Cluster>) -> Self {
         let (stand_in, unlisted, replica, refusals, is_cancelled, thread) = Default::default();
-        let links = adapter.links();
-        Self { stand_in, unlisted, replica, state, links, cluster, refusals, is_cancelled, thread }
+        let (links, snapshot_bytes) = (adapter.links(), adapter.snapshot_bytes());
+        Self {
+            stand_in,
+            unlisted,
+            replica,
+            state,
+            links,
+            snapshot_bytes,
+            cluster,
+            refusals,
+            is_cancelled,
+            thread,
+        }
     }
 
     /// After an error, all threads have ended.
@@ -175,6 +187,10 @@ impl Launch {
 
     pub(super) fn links(&self) -> &Arc<[PartitionLink]> {
         &self.links
+    }
+
+    pub(super) fn set_snapshot_bytes(&self, bytes: u64) {
+        self.snapshot_bytes.store(bytes, Ordering::Relaxed);
     }
 
     pub fn cluster(&self) -> Option<&Cluster> {

@@ -2,6 +2,7 @@
 
 mod administration;
 mod back_pressure;
+mod batches;
 mod bootstrap;
 mod check;
 mod cluster;

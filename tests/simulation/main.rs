@@ -20,6 +20,7 @@ mod long_replays;
 mod long_ways;
 mod old_members;
 mod overload;
+mod own_files;
 mod pacing;
 mod profiles;
 mod promises;

@@ -70,6 +70,7 @@ profiles! {
     every_voter_is_replaced: Replaced, 200..220, Load;
     the_files_change: Moving, 220..240, Election;
     hosts_save_and_load: Snapshots, 240..290, Save, Reload, Pause, FailedCallback, DamageFound;
+    hosts_keep_their_own_files: OwnFiles, 570..600, Compaction, Load;
     members_change: Members, 290..325, Addition, Move, Removal;
     only_some_replicas_have_a_disk: Mixed, 330..355, Compaction, Load;
     faults_stay_outside_a_working_core: Sick, 360..372, CoreTested;

@@ -68,6 +68,9 @@ struct ShardHost {
   int32_t save_mode = MAKO_RAFT_SAVE_BLOCKING;
   uint32_t digest_version = 0;
   uint32_t format = 0;
+
+  // Completes the logs that were applied since the last call. An exception stops the replica.
+  std::function<void(uint32_t partition, uint64_t slot)> end_batch{};
 };
 
 // The last argument of Shard's constructors: a ShardHost, or the C structure, which can also
@@ -82,6 +85,7 @@ class AnyHost {
     raw_.save_mode = owned_->save_mode;
     raw_.format = owned_->format;
     if (owned_->apply) raw_.try_apply = apply;
+    if (owned_->end_batch) raw_.end_batch = end_batch;
     if (owned_->save) raw_.base.save = save;
     if (owned_->load) raw_.base.load = load;
     if (owned_->capture) raw_.capture = capture;
@@ -121,6 +125,12 @@ class AnyHost {
     return false;
   }
 
+  static bool write_exception(mako_raft_output* output) noexcept {
+    const char* const reason = exception_text();
+    mako_raft_output_write(output, reason, std::strlen(reason));
+    return false;
+  }
+
   template <class Call>
   static bool attempt(const char* callback, const Call& call) noexcept {
     try {
@@ -141,9 +151,17 @@ class AnyHost {
       if (log->is_own) ShardOutput(response).write(bytes);
       return true;
     } catch (...) {
-      const char* const reason = exception_text();
-      mako_raft_output_write(response, reason, std::strlen(reason));
-      return false;
+      return write_exception(response);
+    }
+  }
+
+  static bool end_batch(void* context, uint32_t partition, uint64_t slot,
+                        mako_raft_output* reason) noexcept {
+    try {
+      of(context).end_batch(partition, slot);
+      return true;
+    } catch (...) {
+      return write_exception(reason);
     }
   }
 

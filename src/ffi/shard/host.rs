@@ -17,8 +17,8 @@ use crate::ffi::step_down::{self, mako_raft_pause_callback};
 use crate::ffi::{c_text, exiting, mako_raft_status};
 use crate::shard::OnStepDown;
 use crate::{
-    Cancellation, Declarations, Digest, Error, Execution, ExecutionStart, Host, HostError, Log,
-    SaveMode,
+    Batch, Cancellation, Declarations, Digest, Error, Execution, ExecutionStart, Host, HostError,
+    Log, SaveMode,
 };
 
 use super::digest::{mako_raft_digest_callback, DigestFunction};
@@ -62,6 +62,17 @@ pub type mako_raft_try_apply_callback = Option<
         context: *mut c_void,
         log: *const mako_raft_committed_log,
         response: *mut mako_raft_output<'_>,
+    ) -> bool,
+>;
+
+/// Completes the logs of a partition that were applied since the last call, of which `slot` is the
+/// last. False stops this replica. What it has written to `reason` then says why.
+pub type mako_raft_end_batch_callback = Option<
+    unsafe extern "C" fn(
+        context: *mut c_void,
+        partition: u32,
+        slot: u64,
+        reason: *mut mako_raft_output<'_>,
     ) -> bool,
 >;
 
@@ -162,14 +173,20 @@ pub struct mako_raft_extended_host {
     pub timestamp_limit: u64,
     /// The limit to assume for a member that has declared none. 0 means `timestamp_limit`.
     pub unreported_timestamp_limit: u64,
+    /// Optional, so that many logs can share one transaction. Their receipts, and read barriers, wait
+    /// until it has returned. The partition's thread calls it before it sleeps, stops or calls anything
+    /// else, and at the latest after 1,024 logs, 4 MiB or 50 ms, but not after `try_apply` has failed.
+    pub end_batch: mako_raft_end_batch_callback,
 }
 
-/// Programs that were compiled against 0.3.0 end before `undo`, and up to 0.5.0 before `format`.
-const HOST_SIZES: [usize; 4] = [
+/// Programs that were compiled against 0.3.0 end before `undo`, up to 0.5.0 before `format`, and
+/// against 0.6.0 before `end_batch`.
+const HOST_SIZES: [usize; 5] = [
     size_of::<mako_raft_host>(),
     size_of::<mako_raft_extended_host>(),
     offset_of!(mako_raft_extended_host, undo),
     offset_of!(mako_raft_extended_host, format),
+    offset_of!(mako_raft_extended_host, end_batch),
 ];
 
 /// The callbacks of a [`mako_raft_host`], with its context.
@@ -185,13 +202,14 @@ pub(super) struct ForeignHost {
     replica_failed: mako_raft_failure_callback,
     persisted: mako_raft_persisted_callback,
     capture: mako_raft_capture_callback,
+    end_batch: mako_raft_end_batch_callback,
     save_mode: SaveMode,
     digest: DigestFunction,
     execution: Execution,
     declarations: Declarations,
     failover: Option<failover::Callbacks>,
     /// For each callback above, whether it has returned once.
-    has_returned: [AtomicBool; 10],
+    has_returned: [AtomicBool; 11],
 }
 
 impl ForeignHost {
@@ -220,6 +238,7 @@ impl ForeignHost {
             format,
             timestamp_limit,
             unreported_timestamp_limit,
+            end_batch,
         } = unsafe {
             copy.as_mut_ptr().cast::<u8>().copy_from_nonoverlapping(host.cast(), length);
             copy.assume_init()
@@ -253,6 +272,7 @@ impl ForeignHost {
             replica_failed,
             persisted,
             capture,
+            end_batch,
             save_mode: checked_save_mode(save_mode, host.save.is_some(), capture.is_some())?,
             digest: DigestFunction::new(digest),
             declarations: declarations_of(format, limits, failover.is_some())?,
@@ -373,12 +393,23 @@ impl Host for ForeignHost {
         let mut output = mako_raft_output(Stream::new(&mut response));
         let (log, output) = (&raw const log, &raw mut output);
         self.call(0, self.apply, |apply, context| unsafe { apply(context, log, output) });
-        match self.call(6, self.try_apply, |apply, context| unsafe { apply(context, log, output) })
-        {
-            Some(false) if response.is_empty() => Err("try_apply returned false".into()),
-            Some(false) => Err(String::from_utf8_lossy(&response).into()),
-            Some(true) | None => Ok(response),
-        }
+        let returned =
+            self.call(6, self.try_apply, |apply, context| unsafe { apply(context, log, output) });
+        answer(returned, response, "try_apply")
+    }
+
+    fn has_batches(&self) -> bool {
+        self.end_batch.is_some()
+    }
+
+    fn end_batch(&self, Batch { partition, slot, .. }: Batch<'_>) -> Result<(), HostError> {
+        let mut reason = Vec::new();
+        let mut output = mako_raft_output(Stream::new(&mut reason));
+        let output = &raw mut output;
+        let returned = self.call(10, self.end_batch, |end, context| unsafe {
+            end(context, partition, slot, output)
+        });
+        answer(returned, reason, "end_batch").map(drop)
     }
 
     fn save(&self, partition: u32, output: &mut dyn Write) -> io::Result<()> {
@@ -480,6 +511,15 @@ impl Host for ForeignHost {
     /// A C host asks its handle for the cluster.
     fn join_cluster(&self, _: crate::Cluster) -> Result<(), HostError> {
         Ok(())
+    }
+}
+
+/// What a callback has written is its response, or the reason if it has returned false.
+fn answer(returned: Option<bool>, written: Vec<u8>, callback: &str) -> Result<Vec<u8>, HostError> {
+    match returned {
+        Some(false) if written.is_empty() => Err(format!("{callback} returned false").into()),
+        Some(false) => Err(String::from_utf8_lossy(&written).into()),
+        Some(true) | None => Ok(written),
     }
 }
 

@@ -1,6 +1,6 @@
-//! Submissions, promises, and the read barrier.
+//! Submissions, promises, the read barrier, and what a host reports about its own files.
 
-use std::ffi::c_void;
+use std::ffi::{c_char, c_void, CStr};
 
 use crate::ffi::boundary::reading;
 use crate::ffi::failover::cluster::mako_raft_cluster;
@@ -15,7 +15,7 @@ pub use super::receipt::{
     mako_raft_ready_callback, mako_raft_receipt, mako_raft_receipt_free, mako_raft_receipt_notify,
     mako_raft_receipt_wait,
 };
-use super::{checked, elements, required, store, timeout};
+use super::{checked, elements, not_null, required, store, timeout};
 
 /// Copies a log and queues it on the leader. Logs of one partition are applied in the order in which
 /// they were accepted. If the queue is full, this waits at most raft.submit_wait_ms.
@@ -173,7 +173,7 @@ pub unsafe extern "C" fn mako_raft_shard_begin_read_barrier(
 }
 
 /// For a host with its own files: they now hold all logs of `partition` up to `slot` durably, so the
-/// Raft log may be compacted that far. It may be called inside `apply`.
+/// Raft log may be compacted that far. It may be called inside a callback.
 ///
 /// Errors: MAKO_RAFT_INVALID for an unknown partition, or a slot that this replica has not reached.
 #[no_mangle]
@@ -184,4 +184,32 @@ pub unsafe extern "C" fn mako_raft_shard_set_persisted(
 ) -> mako_raft_status {
     // SAFETY: null or a live handle.
     checked(|| unsafe { required(shard, "shard") }?.shard.set_persisted(partition, slot))
+}
+
+/// For a host with its own files: a snapshot of all partitions would now have about this size. The
+/// replica leaves space for one, and warns if none would fit. Otherwise it assumes the size of the
+/// last snapshot that it has seen since its start. It never blocks, and ignores 0.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_set_snapshot_bytes(
+    shard: *const mako_raft_shard,
+    bytes: u64,
+) -> mako_raft_status {
+    // SAFETY: null or a live handle.
+    checked(|| unsafe { required(shard, "shard") }.map(|it| it.shard.set_snapshot_bytes(bytes)))
+}
+
+/// Stops this replica as a failed `try_apply` does. Any thread may call it, also inside a callback.
+/// It never blocks, and does nothing once the replica has ended. `replica_failed` follows.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_fail(
+    shard: *const mako_raft_shard,
+    reason: *const c_char,
+) -> mako_raft_status {
+    checked(|| {
+        not_null(reason, "reason")?;
+        // SAFETY: null or a live handle, and a C string. Its encoding must not prevent the stop.
+        let (handle, reason) = unsafe { (required(shard, "shard")?, CStr::from_ptr(reason)) };
+        handle.shard.fail(&reason.to_string_lossy());
+        Ok(())
+    })
 }

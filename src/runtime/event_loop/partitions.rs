@@ -15,8 +15,8 @@ struct Entry {
     partition: Arc<Partition>,
     /// The last delivered slot that the replica knows about.
     delivered: Slot,
-    /// The same for the host's own files.
-    persisted: Slot,
+    /// The same for the host's own files, and whether the host had only claimed that at its start.
+    persisted: (Slot, bool),
     /// Set by a load, because the replica forgets the slots of files that it has rejected.
     repeats_persisted: bool,
     /// The items of this turn.
@@ -41,7 +41,7 @@ impl Partitions {
         let entry = |partition| Entry {
             partition,
             delivered: Slot(0),
-            persisted: Slot(0),
+            persisted: (Slot(0), false),
             repeats_persisted: false,
             staged: Vec::new(),
             is_busy: false,
@@ -167,10 +167,14 @@ impl Partitions {
     pub fn report_persisted(&mut self, host: &dyn RuntimeHost, replica: &mut Replica) -> bool {
         let mut has_changed = false;
         for Entry { partition, persisted, repeats_persisted, .. } in &mut self.entries {
-            let now = host.persisted(partition.id());
+            let (is_claim, now) =
+                (host.is_only_claimed(partition.id()), host.persisted(partition.id()));
+            let state = (now, is_claim && now > Slot(0));
             let is_repeated = std::mem::take(repeats_persisted) && now > Slot(0);
-            if std::mem::replace(persisted, now) != now || is_repeated {
-                replica.set_persisted(partition.id(), now);
+            if std::mem::replace(persisted, state) != state || is_repeated {
+                if !is_claim {
+                    replica.set_persisted(partition.id(), now);
+                }
                 has_changed = true;
             }
         }

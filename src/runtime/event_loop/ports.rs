@@ -69,6 +69,9 @@ impl Surroundings {
             allows_compaction = !profile.partitions.is_empty();
             replica.set_host_profile(profile);
         }
+        if let Some(bytes) = self.host.take_snapshot_bytes() {
+            replica.set_snapshot_bytes(bytes);
+        }
         allows_compaction |= self.partitions.report_persisted(&*self.host, replica);
         if let Some(disk) = self.disk.as_ref().filter(|_| allows_compaction) {
             disk.writer().room_left().expect_cuts();

@@ -58,6 +58,16 @@ pub trait RuntimeHost: Send + Sync {
     /// The last slot in the host's own files, or 0.
     fn persisted(&self, partition: PartitionId) -> Slot;
 
+    /// Whether [`Self::persisted`] is still what the host found at its start, which may not be durable.
+    fn is_only_claimed(&self, _partition: PartitionId) -> bool {
+        false
+    }
+
+    /// The size that the host expects a snapshot to have, if it has given one since the last call.
+    fn take_snapshot_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Called once before the threads start, and then after every change of the state or the members.
     fn state_changed(&self, _state: ReplicaState) {}
 
@@ -154,7 +164,20 @@ pub trait Applier {
     /// The reason why the replica must stop.
     fn apply(&mut self, log: CommittedLog<'_>) -> Result<(), String>;
 
-    /// The log that was just applied had been accepted here with `ticket`. The counters include it.
+    /// Whether logs count as applied only after [`Self::end_batch`]. The answer never changes.
+    fn has_batches(&self) -> bool {
+        false
+    }
+
+    /// Completes the logs since the last call, of which `slot` is the last.
+    ///
+    /// # Errors
+    /// The reason why the replica must stop.
+    fn end_batch(&mut self, _slot: Slot) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// The oldest own log without this call had been accepted with `ticket`. The counters include it.
     fn delivered(&mut self, ticket: u64);
 }
 

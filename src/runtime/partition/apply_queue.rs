@@ -165,29 +165,30 @@ impl ApplyQueue {
 
     // The rest is for the apply worker.
 
-    /// Waits for items, and swaps them into the empty `batch`. Returns `false` once stopped.
-    pub(super) fn wait_for_batch(&self, batch: &mut Vec<WorkItem>) -> bool {
+    /// Waits for items, and swaps them into the empty `items`. Returns `false` once stopped.
+    pub(super) fn wait_for_items(&self, items: &mut Vec<WorkItem>) -> bool {
         let mut state = locked(&self.state);
         while state.items.is_empty() && !self.is_stopping() {
             state.is_sleeping = true;
             state = self.arrived.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         (state.is_sleeping, state.will_be_woken) = (false, false);
-        std::mem::swap(&mut state.items, batch);
+        std::mem::swap(&mut state.items, items);
         !self.is_stopping()
     }
 
-    /// Waits out a suspension. Returns whether the logs of the current item have been discarded.
-    pub(super) fn skips_item(&self) -> bool {
-        if self.is_suspended.load(Ordering::Acquire) {
-            self.wait_for_resume();
-        }
+    pub(super) fn is_suspended(&self) -> bool {
+        self.is_suspended.load(Ordering::Acquire)
+    }
+
+    /// Whether the logs of the current item have been discarded.
+    pub(super) fn is_discarded(&self) -> bool {
         self.progress.finished_items.load(Ordering::Relaxed)
             < self.discarded_items.load(Ordering::Relaxed)
     }
 
     #[cold]
-    fn wait_for_resume(&self) {
+    pub(super) fn wait_for_resume(&self) {
         let mut state = locked(&self.state);
         state.awaits_resume = true;
         while self.is_suspended.load(Ordering::Relaxed) && !self.is_stopping() {

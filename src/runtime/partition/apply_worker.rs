@@ -3,11 +3,12 @@
 use std::panic::{catch_unwind, AssertUnwindSafe};
 use std::sync::Arc;
 
+use super::feed::Feed;
 use super::handle::Partition;
 use super::wake_chain::WakeChain;
 use crate::ids::Slot;
 use crate::replica::output::{Delivery, DeliveryBody, WorkItem};
-use crate::runtime::host::{Applier, CommittedLog, HostBuffer, HostLog, Loss, RuntimeHost};
+use crate::runtime::host::{CommittedLog, HostBuffer, HostLog, Loss, RuntimeHost};
 use crate::runtime::threads::failure::panic_text;
 use crate::types::link::Compression;
 use crate::types::snapshot::Job;
@@ -48,37 +49,46 @@ impl ApplyWorker {
             self.partition.group_state().failure().report(reason);
         }
         // Nothing is delivered after a failure. The queue is stopped once the intake is closed.
-        while self.wait_for_batch(&mut Vec::new()) {}
+        while self.wait_for_items(&mut Vec::new()) {}
         self.lose_outstanding();
     }
 
-    fn wait_for_batch(&self, batch: &mut Vec<WorkItem>) -> bool {
-        let continues = self.partition.apply_queue().wait_for_batch(batch);
+    fn wait_for_items(&self, items: &mut Vec<WorkItem>) -> bool {
+        let continues = self.partition.apply_queue().wait_for_items(items);
         self.chain.pass_on();
         continues
     }
 
     fn work(&mut self) -> Result<(), String> {
-        let mut applier = self.host.clone().applier(self.partition.id());
-        let mut batch = Vec::new();
-        while self.wait_for_batch(&mut batch) {
-            for item in batch.drain(..) {
-                if self.partition.apply_queue().is_stopping() {
-                    return Ok(());
+        let partition = self.partition.clone();
+        let mut feed = Feed::new(&partition, self.host.clone().applier(partition.id()));
+        let (queue, mut items) = (partition.apply_queue(), Vec::new());
+        while self.wait_for_items(&mut items) {
+            let last = items.len() - 1;
+            for (position, item) in items.drain(..).enumerate() {
+                if queue.is_stopping() {
+                    return feed.end_batch();
                 }
-                self.process(item, &mut *applier)?;
-                self.partition.apply_queue().finish_item();
+                if !matches!(item, WorkItem::Deliver(_)) {
+                    feed.end_batch()?;
+                }
+                self.process(item, &mut feed)?;
+                // The event loop takes the delivered slot of an idle worker as final.
+                if position == last {
+                    feed.end_batch()?;
+                }
+                queue.finish_item();
             }
-            self.partition.group_state().wakeup().notify_progress();
+            partition.group_state().wakeup().notify_progress();
         }
         Ok(())
     }
 
-    fn process(&mut self, item: WorkItem, applier: &mut dyn Applier) -> Result<(), String> {
+    fn process(&mut self, item: WorkItem, feed: &mut Feed<'_>) -> Result<(), String> {
         let (jobs, host) = (self.partition.group_state().jobs(), &self.host);
         match item {
-            WorkItem::Deliver(_) if self.partition.apply_queue().skips_item() => {}
-            WorkItem::Deliver(delivery) => self.deliver(&delivery, applier)?,
+            WorkItem::Deliver(_) if feed.skips_item()? => {}
+            WorkItem::Deliver(delivery) => self.deliver(&delivery, feed)?,
             WorkItem::Lost { logs, .. } => self.lose(logs.into(), Loss::Certain),
             WorkItem::Unknown { logs, .. } => self.lose(logs.into(), Loss::Unknown),
             WorkItem::Save { number, partition, slot } => {
@@ -97,9 +107,9 @@ impl ApplyWorker {
         Ok(())
     }
 
-    fn deliver(&mut self, delivery: &Delivery, applier: &mut dyn Applier) -> Result<(), String> {
+    fn deliver(&mut self, delivery: &Delivery, feed: &mut Feed<'_>) -> Result<(), String> {
         let Delivery { first_slot, executed_here: is_own, cut, .. } = *delivery;
-        let (partition, last) = (&*self.partition, self.partition.delivered());
+        let (partition, last) = (&*self.partition, feed.last_slot());
         // The replica asserts the same when it numbers the slots. A log start may skip logs that the
         // host's own files hold.
         let previous = Slot(first_slot.0 - 1);
@@ -121,12 +131,12 @@ impl ApplyWorker {
             let cut = cut.filter(|&cut| timestamp > cut);
             if is_own && cut.is_some() && !partition.apply_queue().is_stopping() {
                 // The other replicas keep its transactions up to the cut.
-                partition.apply_queue().set_delivered(slot, 0);
+                feed.skip(slot)?;
                 lose(partition, host, 1, Loss::Unknown);
                 return Ok(());
             }
             let timestamp = (timestamp > 0).then_some(timestamp);
-            apply(partition, applier, CommittedLog { slot, is_own, log, timestamp, cut })
+            feed.apply(CommittedLog { slot, is_own, log, timestamp, cut })
         };
         let damaged = |slot, error| format!("slot {slot}: {error}");
         match &delivery.body {
@@ -188,42 +198,6 @@ fn lose(partition: &Partition, host: &dyn RuntimeHost, logs: u64, loss: Loss) {
     let first = partition.settled() + 1;
     partition.ledger().add_lost(logs);
     host.lost(partition.id(), first..first + logs, loss);
-}
-
-/// Gives one log to the host, unless it has it already, the log is discarded or the thread stops.
-fn apply(
-    partition: &Partition,
-    applier: &mut dyn Applier,
-    log: CommittedLog<'_>,
-) -> Result<(), String> {
-    let (queue, ledger) = (partition.apply_queue(), partition.ledger());
-    let (slot, is_own, bytes) = (log.slot, log.is_own, log.log.bytes().len());
-    if queue.skips_item() {
-        return Ok(());
-    }
-    if queue.host_has(slot) {
-        queue.set_delivered(slot, 0);
-        return Ok(());
-    }
-    let is_ready = applier.is_ready(slot) || queue.wait_for_host(|| applier.is_ready(slot));
-    if !is_ready || queue.is_stopping() {
-        return Ok(());
-    }
-    if is_own {
-        ledger.begin_delivery();
-    }
-    queue.set_calling(Some(slot));
-    let applied = applier.apply(log);
-    queue.set_calling(None);
-    applied.map_err(|reason| format!("slot {slot}: {reason}"))?;
-    queue.set_delivered(slot, bytes);
-    if is_own {
-        // At once, because the next log may take long or may wait for this outcome.
-        applier.delivered(ledger.add_delivered());
-    } else {
-        ledger.add_replayed();
-    }
-    Ok(())
 }
 
 #[cfg(test)]

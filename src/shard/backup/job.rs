@@ -6,9 +6,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::local::Local;
+use super::spilled;
 use super::transfer::{Contents, Transfer};
-use super::{holdings, spilled};
-use crate::backup::{DirectoryStream, Freshness, RunningReplica as _};
+use crate::backup::{self, DirectoryStream, Freshness, RunningReplica as _};
 use crate::replica::Replica;
 use crate::shard::{Error, Instance};
 use crate::types::snapshot::RequestState;
@@ -111,8 +111,11 @@ impl Job {
             let length = file.length();
             return Ok((Contents::Copy(Arc::new(file)), length));
         };
+        if self.epoch().is_some() {
+            backup::ensure_snapshot(&replica)?;
+        }
         while !self.has_opened()? {}
-        let source = replica.open_directory(data_dir, holdings(runtime)?.commit)?;
+        let source = backup::open_complete(&replica, data_dir)?;
         let stream = DirectoryStream::new(source, self.epoch())?;
         let length = stream.measure(|| self.check_cancellation())?;
         Ok((Contents::Directory(Box::new(stream)), length))

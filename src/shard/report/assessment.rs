@@ -88,7 +88,7 @@ pub enum VoterProblem {
     NotRecoverable,
     /// The leader's host has a watermark, and this voter's has none.
     NoWatermark,
-    /// Its last save failed, and the shard has too few other snapshot sources.
+    /// Its last save failed or the next would not fit, and the shard has too few other snapshot sources.
     CannotSave,
     /// Its committed history contradicts the leader's.
     Contradicted,

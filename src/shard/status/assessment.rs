@@ -49,7 +49,7 @@ fn remedy(shortfall: Shortfall) -> &'static str {
         Shortfall::StuckCallbacks => "Find out what blocks its host, or restart it",
         Shortfall::NoProgress => "Check its disk, and the network path to it, including the MTU",
         Shortfall::NoWatermark => "Restart it with the same host as the leader",
-        Shortfall::CannotSave => "Fix the cause that its log gives; the save is retried by itself",
+        Shortfall::CannotSave => "Fix the error or the lack of space that its log names",
         Shortfall::Contradicted => "Back it up, keep its data, and see docs/recovery.md",
         Shortfall::FaultyLink => "Check the MTU of the paths from its machine, and its firewall",
         Shortfall::Undoing => "Wait until it has finished; if it does not, restart it",

@@ -1,6 +1,7 @@
 //! What happens after a check has found a difference.
 
 use std::sync::atomic::Ordering::SeqCst;
+use std::time::{Duration, Instant};
 
 use harness::shard::NAMES;
 use harness::wait::eventually;
@@ -168,6 +169,31 @@ fn a_database_in_the_hosts_own_files_stays_diverged_until_they_are_replaced() {
     let c = restart(&c);
     assert_eq!(state(&c), DatabaseState::Diverged);
     shut_down_all([&a, &b, &c]);
+}
+
+/// A restart would distrust the files while the Raft log has the adoption, and then need the snapshot.
+#[test]
+fn an_adopted_snapshot_is_deleted_only_once_a_restart_trusts_the_hosts_own_files() {
+    let plan = Plan { has_files: true, ..Plan::new(Execution::AfterCommit) };
+    let members = plan.start();
+    members[1..].iter().for_each(|it| it.host.corrupt());
+    assert!(outvoted(&members[0]).is_empty());
+    plan.adopt(&members[0]).unwrap();
+    let right = members[0].host.contents();
+    wait_for("the adopted database", || members.iter().all(|it| it.host.contents() == right));
+    let has_copy = |it: &Member| it.shard.report().snapshot.unwrap().stored.is_some();
+    let deadline = Instant::now() + Duration::from_secs(30) + harness::SOON;
+    while members.iter().any(has_copy) {
+        assert!(Instant::now() < deadline, "{}", members[0].shard.status_json());
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    shut_down_all(members.each_ref());
+    let members = members.each_ref().map(|old| plan.resume(old));
+    members[0].execute(8);
+    members[0].wait_until_healthy();
+    members[0].assert_equal();
+    assert!(members.iter().all(|it| it.host.loads.load(SeqCst) == 0));
+    shut_down_all(members.each_ref());
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use mako_raft::{Host, HostError, Log};
-use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 
 /// The ids by partition and slot.
 const IDS: TableDefinition<(u32, u64), u64> = TableDefinition::new("ids");
@@ -13,15 +13,11 @@ const IDS: TableDefinition<(u32, u64), u64> = TableDefinition::new("ids");
 #[derive(Clone, Copy)]
 pub struct Options {
     pub has_snapshots: bool,
-    /// Only the slots that are multiples of this are committed durably.
-    pub sync_interval: u64,
-    /// Called with the partition before each load.
-    pub before_load: fn(u32),
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { has_snapshots: true, sync_interval: 1, before_load: |_| () }
+        Self { has_snapshots: true }
     }
 }
 
@@ -87,11 +83,7 @@ impl Host for Journal {
     }
 
     fn try_apply(&self, log: Log<'_>) -> Result<Vec<u8>, HostError> {
-        let is_durable = log.slot.is_multiple_of(self.options.sync_interval);
-        let mut transaction = self.database.begin_write()?;
-        if !is_durable {
-            transaction.set_durability(Durability::None)?;
-        }
+        let transaction = self.database.begin_write()?;
         let mut table = transaction.open_table(IDS)?;
         let last = last_slot(&table, log.partition);
         if log.slot != last + 1 {
@@ -100,9 +92,7 @@ impl Host for Journal {
         table.insert((log.partition, log.slot), id_of(log.bytes))?;
         drop(table);
         transaction.commit()?;
-        if is_durable {
-            log.mark_persisted();
-        }
+        log.mark_persisted();
         Ok(Vec::new())
     }
 
@@ -117,15 +107,9 @@ impl Host for Journal {
     fn load(&self, partition: u32, input: &mut dyn Read) -> io::Result<()> {
         let mut snapshot = Vec::new();
         input.read_to_end(&mut snapshot)?;
-        (self.options.before_load)(partition);
         self.replace(partition, &snapshot).map_err(io::Error::other)?;
         self.loads.fetch_add(1, Ordering::SeqCst);
         Ok(())
-    }
-
-    /// The test that kills processes reads this from their output.
-    fn replica_failed(&self, reason: &str) {
-        println!("\nfailed: {reason}");
     }
 
     fn has_snapshots(&self) -> bool {

@@ -1,7 +1,6 @@
 //! A host that keeps its state in its own files, with redb.
 
 mod host;
-mod kills;
 mod restarts;
 
 use std::collections::BTreeSet;

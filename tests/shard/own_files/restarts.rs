@@ -61,7 +61,7 @@ fn assert_equal(one: &Replica, other: &Replica) {
 #[test]
 fn a_counter_that_is_restarted_at_100_stays_100_without_a_load() {
     for has_snapshots in [true, false] {
-        let (layout, options) = (Layout::new(), Options { has_snapshots, ..Options::default() });
+        let (layout, options) = (Layout::new(), Options { has_snapshots });
         let replica = start_alone(&layout, options).unwrap();
         for count in 1..=100 {
             write(&replica, 0, 64 << 10);
@@ -88,6 +88,7 @@ fn files_without_their_data_directory_are_refused_at_every_start() {
     for _ in 0..2 {
         let error = start_alone(&layout, Options::default()).err().unwrap().to_string();
         assert!(error.contains("through slot 1 of partition 0"), "{error}");
+        assert!(error.contains("mako-raft import --slots 1`"), "{error}");
     }
 }
 
@@ -132,7 +133,7 @@ fn a_load_is_repeated_after_a_restart_only_if_a_partition_has_missed_it() {
 /// A power failure with `raft.durability: os` can leave such a data directory.
 #[test]
 fn files_ahead_of_the_raft_log_continue_after_the_leaders_log_start() {
-    let (layout, options) = (Layout::new(), Options { has_snapshots: false, ..Options::default() });
+    let (layout, options) = (Layout::new(), Options { has_snapshots: false });
     let [directory, older] = ["c", "older"].map(|name| layout.path(name));
     let [a, b, c] = start_three(&layout, options);
     // This entry carries the commit index of the earlier ones to the disk.
@@ -173,7 +174,7 @@ fn files_past_the_end_of_the_shards_log_are_replaced() {
 #[test]
 fn lost_files_are_rebuilt_only_with_snapshots() {
     for has_snapshots in [true, false] {
-        let (layout, options) = (Layout::new(), Options { has_snapshots, ..Options::default() });
+        let (layout, options) = (Layout::new(), Options { has_snapshots });
         let [a, b, c] = start_three(&layout, options);
         compact(&layout, &a, &["c"]);
         drop(c);
@@ -187,6 +188,27 @@ fn lost_files_are_rebuilt_only_with_snapshots() {
             let read = c.shard.read_barrier(2 * SOON).wait_timeout(SOON);
             assert!(matches!(read, Err(Error::Unavailable(_))), "{read:?}");
             assert!(c.host.ids(0).is_empty());
+        }
+        shut_down([&a.shard, &b.shard, &c.shard]);
+    }
+}
+
+#[test]
+fn a_backup_after_a_compaction_takes_the_snapshot_that_it_needs() {
+    for has_snapshots in [true, false] {
+        let layout = Layout::new();
+        let [a, b, c] = start_three(&layout, Options { has_snapshots });
+        // The second backup finds a snapshot that the log no longer continues.
+        for name in ["first", "second"] {
+            compact(&layout, &a, &["c"]);
+            let committed = a.shard.status().unwrap().commit_index;
+            match c.shard.backup(layout.path(name), SOON) {
+                Ok(last) => assert!(has_snapshots && last >= committed),
+                Err(error) => {
+                    let is_explained = error.to_string().contains("no snapshot callbacks");
+                    assert!(!has_snapshots && is_explained, "{error}");
+                }
+            }
         }
         shut_down([&a.shard, &b.shard, &c.shard]);
     }

@@ -103,6 +103,8 @@ table! {
         Seal "seals",
         PlannedSeal "planned seals",
         FaultInEpochChange "faults during a change of epoch",
+        Import "imports of a host's files",
+        BatchEnded "ends of a host's batch",
         ClusterRestored "restores of a cluster",
         ClusterCutShortened "shards that a restore to a time has cut short",
         PositionCompared "positions of a restore compared with a snapshot",

@@ -72,6 +72,8 @@ pub enum Command {
     Archive(crate::archive::Command),
     /// Creates the data directory of a new shard's first replica from a backup or an archive
     Restore(Restore),
+    /// Creates the data directory of a new shard's first replica, whose host already has its own files
+    Import(Import),
     /// Recovers a shard from one survivor after a majority of its voters is permanently lost
     ForceNewCluster(ForceNewCluster),
     /// Lets a halted cluster continue although one of its shards has lost data
@@ -332,14 +334,9 @@ pub struct Backup {
     pub timeout: Duration,
 }
 
+// The first replica of a shard that a restore or an import creates.
 #[derive(Args)]
-#[command(after_help = "Example:  mako-raft restore -f shard.yml -P localhost -r /data/localhost \
-    monday.backup\n\n\
-    Run it for one process only, as the user that the replica will run as. Start that replica, \
-    and when it leads, start the others without data. With raft.bootstrap: manual, the replicas \
-    can start in any order. The new shard may have any addresses and size, but needs the same \
-    partitions.")]
-pub struct Restore {
+pub struct NewShard {
     /// A configuration file of the new shard; repeat -f for several
     #[arg(
         short = 'f',
@@ -361,6 +358,30 @@ pub struct Restore {
     /// Its data directory, which must be empty or missing; by default, raft.data_dir
     #[arg(short = 'r', long, value_name = "DIRECTORY")]
     pub data_dir: Option<PathBuf>,
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft import -f shard.yml -P p1 --slots 1\n\n\
+    Use it for a host that keeps its database in its own files: to replicate an existing database, or to \
+    revive a shard whose data directories are lost. It does not touch those files.")]
+pub struct Import {
+    #[command(flatten)]
+    pub shard: NewShard,
+    /// The slot in the host's files for each partition, at least 1. A start without a Raft log prints them
+    #[arg(long, value_name = "SLOT,...", value_delimiter = ',', required = true)]
+    pub slots: Vec<u64>,
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft restore -f shard.yml -P localhost -r /data/localhost \
+    monday.backup\n\n\
+    Run it for one process only, as the user that the replica will run as. Start that replica, \
+    and when it leads, start the others without data. With raft.bootstrap: manual, the replicas \
+    can start in any order. The new shard may have any addresses and size, but needs the same \
+    partitions.")]
+pub struct Restore {
+    #[command(flatten)]
+    pub shard: NewShard,
     /// Allows a backup of a shard with another name than raft.shard_name, or of a cluster with another name
     #[arg(long)]
     pub rename: bool,

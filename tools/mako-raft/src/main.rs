@@ -116,6 +116,7 @@ fn main() -> ExitCode {
         Command::Backup(arguments) => backup::create(&arguments),
         Command::Archive(command) => archive::run(&command),
         Command::Restore(arguments) => backup::restore(&arguments),
+        Command::Import(arguments) => backup::import(&arguments),
         Command::Log(wish) => log_files::run(&wish),
         Command::Config(Config::Check(arguments)) => config_check::run(&arguments),
         #[cfg(feature = "tls")]

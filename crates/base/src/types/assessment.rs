@@ -60,7 +60,7 @@ pub struct VoterFacts {
     pub awaits_reload: bool,
     /// The leader's host has a watermark and this one has none, so a takeover would stop it.
     pub lacks_watermark: bool,
-    /// Its last save failed and will be repeated, and the shard has too few other snapshot sources.
+    /// Its last save failed or the next would not fit, and the shard has too few other snapshot sources.
     pub cannot_save: bool,
     /// The first of its own impediments that keeps it from counting.
     pub impediment: Option<Shortfall>,
@@ -173,7 +173,7 @@ impl fmt::Display for Shortfall {
             Self::NotRecoverable => "cannot rebuild its database from its data directory",
             Self::AwaitsReload => "must reload its database after a change of leader",
             Self::NoWatermark => "runs a host without a watermark",
-            Self::CannotSave => "has failed to save a snapshot, and too few other replicas can",
+            Self::CannotSave => "cannot save a snapshot, and too few other replicas can",
             Self::Contradicted => "has committed entries that contradict the leader's",
             Self::FaultyLink => "has stepped down because its entries did not reach the others",
             Self::Undoing => "has not undone its dropped transactions",

@@ -31,6 +31,11 @@ impl Holdings {
         self.snapshot.as_ref().map_or(LogIndex(0), |manifest| manifest.start.index)
     }
 
+    /// Its entries continue neither a snapshot nor an empty database.
+    pub fn lacks_snapshot(&self) -> bool {
+        self.snapshot_index() < self.entries_after
+    }
+
     /// The snapshot is usable only together with the entries up to this one. 0 if it needs none.
     pub fn complete_at(&self) -> LogIndex {
         self.snapshot.as_ref().map_or(LogIndex(0), |manifest| manifest.start.complete_at)

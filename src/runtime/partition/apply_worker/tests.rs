@@ -14,7 +14,7 @@ use crate::replica::output::{Gate, Leadership};
 use crate::replica::payload::{Body, ChunkWriter, Origin, Payload};
 use crate::runtime::partition::{Attempt, Buffers, GroupState, IntakeLimits, Refusal};
 use crate::runtime::threads::{failure::Failure, sync::locked, wakeup::Wakeup};
-use crate::runtime::{ProfileContext, Resume, StateReader, StateWriter};
+use crate::runtime::{Applier, ProfileContext, Resume, StateReader, StateWriter};
 use crate::types::snapshot::HostProfile;
 
 const SOON: Duration = Duration::from_secs(20);

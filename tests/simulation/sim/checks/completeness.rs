@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use mako_raft::ids::{LogIndex, PartitionId, Slot};
+use mako_raft::ids::{LogIndex, PartitionId};
 use mako_raft::replica::control::Control;
 use mako_raft::replica::log_start::{LogStart, StreamStart};
 use mako_raft::replica::message::PeerMessage;
@@ -15,6 +15,7 @@ use mako_raft::replica::payload::Payload;
 use mako_raft::types::snapshot::{Epoch, SnapshotId};
 use raft::eraftpb::{Entry, Message, MessageType};
 
+use crate::sim::host::files::HostFiles;
 use crate::sim::plan::{position, AMPLE_BYTES};
 use crate::sim::process::Process;
 use crate::sim::world::{LifeId, Shard, World};
@@ -126,9 +127,8 @@ pub struct Completeness {
 
 impl Completeness {
     /// The process has found this log start on its disk, beside these files of its host.
-    pub fn recovers(&mut self, start: &LogStart, files: &[(PartitionId, Slot)]) {
-        let slot = |partition| files.iter().find(|it| it.0 == partition).map_or(0, |it| it.1 .0);
-        if skips_logs(start, slot) {
+    pub fn recovers(&mut self, start: &LogStart, files: &HostFiles) {
+        if skips_logs(start, |partition| files.slot(partition).0) {
             self.stage = Stage::Skipped;
         }
     }
@@ -180,6 +180,31 @@ impl Completeness {
 
     fn belongs_to(&self, epoch: Epoch) -> bool {
         epoch == Epoch::default() || self.base.is_some_and(|base| epoch.includes(base))
+    }
+}
+
+/// Delivery continues after a log start that has just been installed, if the host's own files have
+/// the logs that it skips.
+pub(super) fn skip_logs_in_files(life: &mut Process) {
+    let Some(ledger) = life.host.ledger().filter(|it| it.has_files()) else { return };
+    let database = &life.holdings.database;
+    let is_covered = |start: &&LogStart| {
+        (database.commit + 1..life.status.first_in_memory.0).contains(&start.index.0)
+            && !database.needs_load()
+            && !skips_logs(start, |partition| {
+                ledger
+                    .table(position(partition))
+                    .slot
+                    .max(life.account().slots(position(partition)))
+            })
+    };
+    let Some(start) = database.arrived.iter().rfind(is_covered).cloned() else { return };
+    for StreamStart { partition, last_slot, .. } in start.streams {
+        let partition = position(partition);
+        if last_slot.0 > life.account().slots(partition) {
+            life.threads.intakes.account.continue_after(partition, last_slot.0);
+            life.threads.applier.skip_through(partition, last_slot);
+        }
     }
 }
 

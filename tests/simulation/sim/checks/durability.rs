@@ -1,7 +1,6 @@
 //! After a power failure, and the loss of as many disks as the leader reports that the shard
 //! survives, the remaining directories rebuild every committed log. This is checked on copies.
 
-use mako_raft::ids::Slot;
 use mako_raft::replica::log_start::StreamStart;
 use mako_raft::replica::output::Survives;
 use mako_raft::types::snapshot::{GapTask, Job, Provenance, SnapshotEvent, SnapshotId, StoreTask};
@@ -158,10 +157,7 @@ fn remains_on(
     };
     let (start, store) =
         (found.start.as_ref().map_or(0, |start| start.index.0), log.snapshot_store());
-    let is_in_files = |stream: &StreamStart| {
-        let slot = disk.host_files.iter().find(|(partition, _)| *partition == stream.partition);
-        slot.map_or(Slot(0), |&(_, slot)| slot) >= stream.last_slot
-    };
+    let is_in_files = |it: &StreamStart| disk.host_files.slot(it.partition) >= it.last_slot;
     let from_files = found.start.as_ref().filter(|start| start.streams.iter().all(is_in_files));
     let snapshot = match store.run(StoreTask::Verify(Job(1))) {
         Some(SnapshotEvent::Verified(_, it)) => Some((it.id(), it.start.provenance)),

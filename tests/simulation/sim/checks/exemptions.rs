@@ -184,7 +184,7 @@ table! {
         // The checks that run throughout.
 
         LostMajority "lost-majority" => partial(
-            &[("force", 100), ("restore", 100), ("lose-shard", 100), ("few-voters", 40), ("first-release", 20)],
+            &[("force", 100), ("restore", 100), ("import", 100), ("lose-shard", 100), ("few-voters", 40), ("first-release", 20)],
             "the number of copies is not checked after the operator has given up a majority",
         ),
         ForgottenEntries "forgotten-entries" => partial(

@@ -6,7 +6,7 @@ use mako_raft::replica::output::{Delivery, Event, Gate, Leadership, Outputs, Rol
 use mako_raft::types::snapshot::SnapshotTask;
 
 use super::audit::DATABASES_ARE_EQUAL;
-use super::{bank, ensure, lineages, reads, snapshots, Checked, Violation};
+use super::{bank, completeness, ensure, lineages, reads, snapshots, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::host::Contents;
 use crate::sim::plan::{position, Feature};
@@ -20,6 +20,7 @@ const EARLIER_LOGS_COME_FIRST: &str = "leadership is announced after all earlier
 
 /// Notes what the whole turn says before its parts are judged, since its lists have no common order.
 pub fn look_ahead(world: &mut World, id: LifeId, out: &Outputs) {
+    completeness::skip_logs_in_files(&mut world.lives[id]);
     if out.events.is_empty() {
         return;
     }

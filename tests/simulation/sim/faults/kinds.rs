@@ -1,7 +1,7 @@
 //! Every fault and every command of the operator. Each seed turns each of them on or off.
 
 use super::{aimed, courses, disks, hosts, links, processes, staging, Struck};
-use crate::sim::operator::{self, backup, careless, members, moving, rescue, software};
+use crate::sim::operator::{self, backup, careless, import, members, moving, rescue, software};
 use crate::sim::plan::Feature::{self, *};
 use crate::sim::table::Set;
 use crate::sim::world::{MachineId, World};
@@ -189,6 +189,8 @@ table! {
         /// All but one member are lost, and the operator forces a new cluster.
         Force "force" => often(80, rescue::run).excludes(&[Cluster, Reckless]).once(),
         Restore "restore" => often(120, backup::back_up_and_restore).excludes(&[Reckless]).once(),
+        /// All Raft logs are lost, and the operator creates a shard from one host's files.
+        Import "import" => often(300, import::run).needs(&[HostFiles, Snapshots]).once(),
         /// A shard loses everything, and the operator accepts that.
         LoseShard "lose-shard" => often(150, backup::lose_shard).needs(&[Cluster]).once(),
 

@@ -30,6 +30,7 @@ struct Partition {
 
 pub struct Ledger {
     has_snapshots: bool,
+    has_files: bool,
     executes_after_commit: bool,
     on_step_down: OnStepDown,
     partitions: Vec<Partition>,
@@ -54,6 +55,7 @@ impl Ledger {
         let has_snapshots = may_have_snapshots && cx.plan.has(Feature::Snapshots);
         Self {
             has_snapshots,
+            has_files: cx.plan.has(Feature::HostFiles),
             executes_after_commit: cx.plan.has(Feature::Overload),
             on_step_down: if has_snapshots { cx.plan.on_step_down() } else { OnStepDown::Unknown },
             partitions: vec![Partition::default(); cx.plan.partitions],
@@ -84,6 +86,10 @@ impl Ledger {
 
     pub fn has_snapshots(&self) -> bool {
         self.has_snapshots
+    }
+
+    pub fn has_files(&self) -> bool {
+        self.has_files
     }
 
     pub fn on_step_down(&self) -> OnStepDown {
@@ -263,11 +269,18 @@ impl Ledger {
     }
 
     pub fn deliver(&mut self, delivery: &Delivery, logs: &[LogPrint]) {
+        let last = delivery.first_slot.0 + logs.len() as u64 - 1;
+        // The runtime skips the logs that the files had at the start.
+        let had = if self.has_files { self.table(position(delivery.partition)).slot } else { 0 };
+        if had >= last {
+            return;
+        }
+        let logs = &logs[had.saturating_sub(delivery.first_slot.0 - 1) as usize..];
         let executed = if delivery.executed_here { self.speculation(logs) } else { Effect::NONE };
         let Partition { table, queued, .. } = &mut self.partitions[position(delivery.partition)];
         *queued = executed.inverse().then(*queued);
         table.state = table.state.then(executed.inverse().then(Effect::of(logs)));
-        table.slot = delivery.first_slot.0 + logs.len() as u64 - 1;
+        table.slot = last;
     }
 
     // The notifier's callbacks.

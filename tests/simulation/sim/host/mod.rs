@@ -1,10 +1,11 @@
 //! The two applications. Both normally execute a transaction before they submit its log.
 //!
-//! - `ledger.rs`, `table.rs`: a host without a watermark, whose partitions are independent
+//! - `ledger.rs`, `table.rs`, `files.rs`: a host without a watermark, whose partitions are independent
 //! - `bank/`: a host with a watermark, whose transfers span partitions and shards
 //! - `logs.rs`: the name with which every log begins
 
 pub mod bank;
+pub mod files;
 pub mod ledger;
 pub mod logs;
 pub mod table;

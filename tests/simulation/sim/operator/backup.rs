@@ -5,9 +5,10 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use mako_raft::backup::{self, Item, Position, Reader, Replay, Source};
-use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, RunId};
+use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId};
 use mako_raft::replica::control::Control;
 use mako_raft::replica::lineage::{Lineage, Member};
+use mako_raft::replica::log_start::LogStart;
 use mako_raft::replica::output::Write;
 use mako_raft::replica::payload::Payload;
 use mako_raft::replica::Replica;
@@ -25,6 +26,7 @@ use crate::sim::coverage::Count;
 use crate::sim::faults::Struck;
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
+use crate::sim::random::Random;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::files::render;
 use crate::sim::world::{Context, MachineId, Software, World};
@@ -136,29 +138,13 @@ impl Backup {
 
     /// `mako-raft restore` on an empty machine, which gets a data directory if it had none.
     pub fn restore(&self, world: &mut World, id: MachineId) -> Checked {
-        let machine = &mut world.machines[id];
-        let file = machine.file.as_ref().expect("the command needs a file");
-        let process = file.named(&machine.name).expect("the file lists it").id;
-        let disk = self
-            .write(id, process, &mut world.cx)
-            .or_else(|why| Violation::new("a backup can be restored", why))?;
-        let (lineage, now) = (disk.lineage().expect("a restore creates a lineage"), world.cx.now());
-        (machine.storage.owner, machine.storage.disk) = (Some((file.shard, process)), disk);
-        (machine.has_disk, machine.software) = (true, Software::CURRENT);
-        let shard = &mut world.cx.shards[machine.shard];
-        shard.history.restored(lineage, self.slots.iter().sum(), now);
-        shard.log.inherit(self.lineage, lineage, self.slots.iter().copied());
-        shard.audit.rewind(self.settled.clone(), None);
-        world.cx.tell(id, || format!("is restored as lineage {lineage:016x}"));
+        install(world, id, (self.lineage, &self.slots), |me, cx| self.write(id, me, cx))?;
+        let shard = world.machines[id].shard;
+        world.cx.shards[shard].audit.rewind(self.settled.clone(), None);
         Ok(())
     }
 
-    fn write(
-        &self,
-        machine: MachineId,
-        process: ProcessId,
-        cx: &mut Context,
-    ) -> Result<Disk, String> {
+    fn write(&self, machine: MachineId, me: Member, cx: &mut Context) -> Result<Disk, String> {
         let mut reader = self.replay();
         let (mut entries, mut pieces) = (Vec::new(), Vec::new());
         while let Some(item) = reader.next_item()? {
@@ -171,33 +157,10 @@ impl Backup {
         entries.iter().try_for_each(|entry| backup::check_restored_entry(entry, &partitions))?;
         cx.coverage.count_if(has_takeover_after_logs(&entries), Count::RestoredTakeover);
 
-        let id = MemberId::new(1).expect("1 is a member id");
-        let me = Member { process, run: RunId(random.number()), id };
-        let (lineage, commit) = (random.number(), reader.summary().last.0);
-        let (ancestors, members) = (vec![random.number()], vec![me]);
-        let first = Lineage { generation: 2, id: lineage, ancestors, inherited: commit, members };
         let snapshot = reader.summary().holdings.snapshot.as_ref();
         let start = snapshot.map(|it| backup::restored_log_start(&it.start, me));
-        let term = entries.last().map(|it| it.term).or(start.as_ref().map(|it| it.term.0));
-        let hard_state = HardState {
-            term: 1 + term.ok_or("the backup is empty")?,
-            commit,
-            ..HardState::default()
-        };
-
-        let mut disk = Disk::default();
-        disk.open(machine, false, 0, random).map_err(|error| error.to_string())?;
-        disk.write(Write { id: 1, membership: Some((first, id)), ..Write::default() });
-        let (hard_state, boxed) = (Some(hard_state), start.clone().map(Box::new));
-        disk.write(Write {
-            id: 2,
-            start: boxed,
-            entries,
-            hard_state,
-            must_sync: true,
-            ..Write::default()
-        });
-        disk.append(2, false, random)?;
+        let mut disk = first_disk(machine, me, start.clone(), entries, random)?;
+        let lineage = disk.lineage().expect("it has been written");
         if let Some((start, store)) = start.zip(disk.snapshot_store()) {
             let draft = Draft { lineage, start, partitions, expected_bytes: 0, expected_id: None };
             store.run(StoreTask::Create(JOB, Box::new(draft)));
@@ -214,6 +177,55 @@ impl Backup {
     }
 }
 
+/// Gives the empty machine `id` the first directory of a lineage, which begins with these slots of
+/// a parent.
+pub(super) fn install(
+    world: &mut World,
+    id: MachineId,
+    (parent, slots): (u64, &[u64]),
+    write: impl FnOnce(Member, &mut Context) -> Result<Disk, String>,
+) -> Checked {
+    let machine = &mut world.machines[id];
+    let file = machine.file.as_ref().expect("the command needs a file");
+    let process = file.named(&machine.name).expect("the file lists it").id;
+    let member = MemberId::new(1).expect("1 is a member id");
+    let me = Member { process, run: RunId(world.cx.random.number()), id: member };
+    let disk =
+        write(me, &mut world.cx).or_else(|why| Violation::new("a backup can be restored", why))?;
+    let (lineage, now) = (disk.lineage().expect("a restore creates a lineage"), world.cx.now());
+    (machine.storage.owner, machine.storage.disk) = (Some((file.shard, process)), disk);
+    (machine.has_disk, machine.software) = (true, Software::CURRENT);
+    let shard = &mut world.cx.shards[machine.shard];
+    shard.history.restored(lineage, slots.iter().sum(), now);
+    shard.log.inherit(parent, lineage, slots.iter().copied());
+    world.cx.tell(id, || format!("is restored as lineage {lineage:016x}"));
+    Ok(())
+}
+
+/// The open Raft log of a lineage whose only member is `me`.
+pub(super) fn first_disk(
+    machine: MachineId,
+    me: Member,
+    start: Option<LogStart>,
+    entries: Vec<Entry>,
+    random: &mut Random,
+) -> Result<Disk, String> {
+    let last = entries.last().map(|it| (it.index, it.term));
+    let last = last.or(start.as_ref().map(|it| (it.index.0, it.term.0)));
+    let (commit, term) = last.ok_or("the backup is empty")?;
+    let (id, ancestors) = (random.number(), vec![random.number()]);
+    let first = Lineage { generation: 2, id, ancestors, inherited: commit, members: vec![me] };
+    let hard_state = Some(HardState { term: term + 1, commit, ..HardState::default() });
+
+    let mut disk = Disk::default();
+    disk.open(machine, false, 0, random).map_err(|error| error.to_string())?;
+    disk.write(Write { id: 1, membership: Some((first, me.id)), ..Write::default() });
+    let start = start.map(Box::new);
+    disk.write(Write { id: 2, start, entries, hard_state, must_sync: true, ..Write::default() });
+    disk.append(2, false, random)?;
+    Ok(disk)
+}
+
 fn has_takeover_after_logs(entries: &[Entry]) -> bool {
     let payloads = entries.iter().filter_map(|entry| Payload::parse(&entry.data).ok());
     payloads
@@ -223,6 +235,16 @@ fn has_takeover_after_logs(entries: &[Entry]) -> bool {
 
 /// Backs up every shard, lets it run for a moment, wipes it, and restores it.
 pub fn back_up_and_restore(world: &mut World, source: MachineId) -> Struck {
+    let lacks_snapshot = |world: &mut World| {
+        world
+            .awake(source)
+            .and_then(|it| it.replica.holdings())
+            .is_some_and(|it| it.lacks_snapshot())
+    };
+    if world.cx.plan.has(Feature::HostFiles) && lacks_snapshot(world) {
+        world.ask(source, |replica| replica.request_snapshot(false));
+        world.poll(3_000, |world| !lacks_snapshot(world))?;
+    }
     let backups = match world.cx.plan.shards {
         _ if world.cx.plan.has(Feature::Archive) => super::archive::choose_point(world, source)?,
         1 => Backup::take(world, source, None).map(|it| vec![it]),
@@ -238,18 +260,23 @@ pub fn back_up_and_restore(world: &mut World, source: MachineId) -> Struck {
         world.cx.random.shuffle(&mut machines);
         machines.sort_by_key(|&it| !world.machines[it].is_voter());
         backup.restore(world, machines[0])?;
-        // One at a time, so that the empty processes cannot bootstrap a shard of their own.
-        for machine in machines {
-            world.machines[machine].is_held = false;
-            world.start(machine);
-            world.expect("a new lineage admits the empty processes", |world| {
-                world.running(shard).all(|it| it.has_seat() && !it.status.changing_members)
-            })?;
-        }
-        world.cx.shards[shard].is_recovering = false;
+        start_in_turn(world, shard, machines)?;
     }
     world.cx.count_if(backups.len() > 1, Count::ClusterRestored);
     Ok(true)
+}
+
+/// One at a time, so that the empty processes cannot bootstrap a shard of their own.
+pub(super) fn start_in_turn(world: &mut World, shard: usize, machines: Vec<MachineId>) -> Checked {
+    for machine in machines {
+        world.machines[machine].is_held = false;
+        world.start(machine);
+        world.expect("a new lineage admits the empty processes", |world| {
+            world.running(shard).all(|it| it.has_seat() && !it.status.changing_members)
+        })?;
+    }
+    world.cx.shards[shard].is_recovering = false;
+    Ok(())
 }
 
 /// Ends an epoch by plan, and backs up every shard through the next opening.
@@ -273,7 +300,7 @@ fn back_up_cluster(world: &mut World) -> Result<Option<Vec<Backup>>, Violation> 
 }
 
 /// Every machine is held, empty, with the current software and a plain file.
-fn wipe(world: &mut World, number: usize) {
+pub(super) fn wipe(world: &mut World, number: usize) {
     let (members, edition) = (world.members(number), world.next_number() as u64);
     let file = render(&members, world, edition);
     for id in members {

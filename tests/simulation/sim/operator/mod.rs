@@ -10,6 +10,7 @@ pub mod archive;
 pub mod backup;
 pub mod careless;
 pub mod histories;
+pub mod import;
 pub mod members;
 pub mod moving;
 pub mod rescue;

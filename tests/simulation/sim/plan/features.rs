@@ -127,8 +127,12 @@ table! {
         /// `raft.durability: os`.
         Unsynced "unsynced" => often(300).rule(|it| only_if(it.has(Disks))),
         /// The host keeps its database in its own files.
-        HostFiles "host-files" => often(600)
-            .rule(|it| only_if(it.has(Disks) && !it.has_any(&[Snapshots, Watermark, MixedDisks, Reckless]))),
+        HostFiles "host-files" => often(600).rule(|it| {
+            let has_only_committed_logs = !it.has(Snapshots) || it.has(SavesAsLeader);
+            only_if(it.has(Disks) && has_only_committed_logs && !it.has_any(&[Watermark, MixedDisks, Reckless]))
+        }),
+        /// It commits many logs to them at a time, and only then are those delivered.
+        Batches "batches" => often(600).rule(|it| only_if(it.has(HostFiles) && it.has(Snapshots))),
         SmallLog "small-log" => often(600).rule(|it| only_if(it.has(Snapshots) || !it.has(Watermark)))
             .apply(|plan, random| {
                 // Nothing throttles a cluster, so its held logs need space for one round of releases.

@@ -95,6 +95,14 @@ table! {
             &[(LoneAdoption, 1_000)],
             50,
         ),
+        OwnFiles "own-files" => focus(
+            &[
+                (Disks, 1_000), (MixedDisks, 0), (Snapshots, 1_000), (Watermark, 0), (Pause, 0), (Reload, 0),
+                (UndoOnRefusal, 0), (SavesAsLeader, 1_000), (HostFiles, 1_000), (SmallLog, 900), (Overload, 300),
+            ],
+            &[(Import, 500), (Restore, 300), (DiskLoss, 800), (DuringSave, 800)],
+            700,
+        ),
         Careless "careless" => focus(
             &[(Careless, 1_000), (Disks, 700), (Watermark, 100), (Snapshots, 200), (SmallLog, 100), (HostFiles, 100)],
             &[(StartMissing, 1_000), (RashForce, 600), (Split, 600), (Freeze, 600)],

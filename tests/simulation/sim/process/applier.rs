@@ -20,7 +20,7 @@ use crate::sim::checks::{ensure, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::host::bank::database::logged_rows;
 use crate::sim::host::{Contents, Host};
-use crate::sim::plan::{partition_id, position};
+use crate::sim::plan::{partition_id, position, Feature};
 use crate::sim::world::machine::Defects;
 use crate::sim::world::Context;
 
@@ -96,6 +96,16 @@ struct Worker {
     is_blocked: bool,
     /// During a suspension: no callback begins after that for this slot.
     suspended_after: Option<Slot>,
+    batch: Batch,
+}
+
+/// The replica learns of the logs in a host's batch only once that has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Batch {
+    #[default]
+    None,
+    Open,
+    Full,
 }
 
 impl Worker {
@@ -106,6 +116,10 @@ impl Worker {
 
     fn is_at_log(&self) -> bool {
         matches!(self.queue.front(), Some((WorkItem::Deliver(_), ..)))
+    }
+
+    fn ends_batch(&self) -> bool {
+        self.batch == Batch::Full || self.batch == Batch::Open && !self.is_calling()
     }
 
     fn is_calling(&self) -> bool {
@@ -127,6 +141,8 @@ pub struct Applier {
     blurred_scans: BTreeSet<Job>,
     store: SnapshotStore,
     tasks: VecDeque<StoreTask>,
+    /// The partitions whose files the host has written in this step.
+    committed: Vec<usize>,
     pub floor: Floor,
 }
 
@@ -153,6 +169,7 @@ impl Applier {
             blurred_scans: BTreeSet::new(),
             store,
             tasks: VecDeque::new(),
+            committed: Vec::new(),
             floor: Floor::new(partitions),
         }
     }
@@ -196,6 +213,13 @@ impl Applier {
         (worker.done, worker.told) = (slot, slot);
     }
 
+    /// The host's own files have the logs through `slot`, which include all that are queued.
+    pub fn skip_through(&mut self, partition: usize, slot: Slot) {
+        let worker = &mut self.workers[partition];
+        worker.queue.retain(|(item, ..)| !matches!(item, WorkItem::Deliver(_)));
+        (worker.done, worker.finished_logs) = (slot, 0);
+    }
+
     /// The last slot of each partition whose callback has returned.
     pub fn slots(&self) -> impl Iterator<Item = Slot> + '_ {
         self.workers.iter().map(|worker| worker.done)
@@ -207,11 +231,14 @@ impl Applier {
     }
 
     pub fn has_progress(&self) -> bool {
-        self.workers.iter().any(|worker| worker.done > worker.told)
+        self.workers.iter().any(|worker| worker.done > worker.told && worker.batch == Batch::None)
     }
 
     pub fn report_progress(&mut self, replica: &mut Replica) {
         for (partition, worker) in self.workers.iter_mut().enumerate() {
+            if worker.batch != Batch::None {
+                continue;
+            }
             if std::mem::replace(&mut worker.told, worker.done) < worker.done {
                 replica.delivered(partition_id(partition), worker.done);
             }
@@ -224,7 +251,10 @@ impl Applier {
 
     /// The slot whose callback is running in each partition.
     pub fn calls(&self) -> impl Iterator<Item = (PartitionId, Option<Slot>)> + '_ {
-        let call = |it: &Worker| it.is_calling().then(|| Slot(it.last_slot().0 + 1));
+        let call = |it: &Worker| match it.ends_batch() {
+            true => Some(it.done),
+            false => it.is_calling().then(|| Slot(it.last_slot().0 + 1)),
+        };
         self.workers.iter().enumerate().map(move |(at, it)| (partition_id(at), call(it)))
     }
 
@@ -238,7 +268,8 @@ impl Applier {
     }
 
     pub fn take_suspension(&mut self) -> Option<SnapshotEvent> {
-        let job = self.suspension.take_if(|_| !self.workers.iter().any(Worker::is_calling));
+        let is_at_rest = |it: &Worker| !it.is_calling() && it.batch == Batch::None;
+        let job = self.suspension.take_if(|_| self.workers.iter().all(is_at_rest));
         job.map(SnapshotEvent::Suspended)
     }
 
@@ -279,10 +310,24 @@ impl Applier {
     pub fn can_apply(&self, partition: usize) -> bool {
         let worker @ Worker { queue, is_blocked, .. } = &self.workers[partition];
         let holds = |job| self.jobs.get(&job).is_some_and(|it| it.holds_workers);
-        queue.front().is_some_and(|(item, ..)| !barrier(item).is_some_and(holds))
-            && (worker.is_calling() || !worker.is_at_log())
-            && !is_blocked
-            && !self.has_met_cut
+        let has_item = queue.front().is_some_and(|(item, ..)| !barrier(item).is_some_and(holds))
+            && (worker.is_calling() || !worker.is_at_log());
+        (has_item || worker.ends_batch()) && !is_blocked && !self.has_met_cut
+    }
+
+    /// Returns whether that was the worker's next step.
+    pub fn end_batch(&mut self, partition: usize, cx: &mut Context) -> bool {
+        let is_due = self.workers[partition].ends_batch() && self.can_apply(partition);
+        if is_due {
+            self.workers[partition].batch = Batch::None;
+            self.committed.push(partition);
+            cx.count(Count::BatchEnded);
+        }
+        is_due
+    }
+
+    pub fn take_committed(&mut self) -> Vec<usize> {
+        std::mem::take(&mut self.committed)
     }
 
     pub fn queued_logs(&self, partition: usize) -> u64 {
@@ -324,6 +369,11 @@ impl Applier {
         ensure(!overlaps, NO_OVERLAP, place)?;
         worker.finished_logs = 0;
         worker.done.0 += u64::from(delivery.body.logs());
+        if cx.plan.has(Feature::Batches) {
+            // The slow logs of an overload fill a batch with one entry.
+            let is_full = cx.plan.log_us > 0 || cx.random.chance(200);
+            worker.batch = if is_full { Batch::Full } else { Batch::Open };
+        }
         self.floor.applied(partition, &contents.batches.concat(), delivery.cut)?;
         let is_scanning = self.jobs.values().any(HostJob::uses_database);
         cx.count_if(is_scanning && !delivery.executed_here, Count::ReplayDuringScan);
@@ -436,6 +486,7 @@ impl Applier {
             let creates = |task: &_| matches!(task, StoreTask::Create(its, _) if *its == job);
             let has_arrived = |it: &Worker| {
                 !it.is_blocked
+                    && it.batch == Batch::None
                     && it.queue.front().is_some_and(|(item, ..)| barrier(item) == Some(job))
             };
             it.has_ended
@@ -536,6 +587,7 @@ impl Applier {
             Operation::Load(id) => {
                 let part = self.read_part(id, partition_id(table))?;
                 host.load(table, &part);
+                self.committed.extend(cx.plan.has(Feature::HostFiles).then_some(table));
                 return Ok(part.len());
             }
             Operation::Hash => unreachable!("a digest has no part"),

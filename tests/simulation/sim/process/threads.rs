@@ -378,6 +378,7 @@ impl Threads {
                 host.bank_mut().expect("only the bank has a timer").run_timer(intakes, cx)
             }
             Thread::Worker(partition) => host.work(partition, intakes, cx),
+            Thread::ApplyWorker(partition) if applier.end_batch(partition, cx) => {}
             Thread::ApplyWorker(partition) => {
                 if cx.log_us(defects) == 0 || applier.finish_log(partition, cx.now()) {
                     return applier.run_worker(partition, host, cx);

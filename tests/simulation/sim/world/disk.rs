@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use mako_raft::ids::{GroupId, MemberId, PartitionId, ProcessId, Slot};
+use mako_raft::ids::{GroupId, MemberId, PartitionId, ProcessId};
 use mako_raft::replica::output::Write;
 use mako_raft::replica::Recovered;
 use mako_raft::storage::disk::simulated::{records_end, SimulatedFiles};
@@ -18,6 +18,7 @@ use raft::eraftpb::HardState;
 
 use super::MachineId;
 use crate::sim::checks::{Checked, Violation};
+use crate::sim::host::files::HostFiles;
 use crate::sim::host::logs::digest;
 use crate::sim::random::Random;
 
@@ -78,8 +79,7 @@ pub struct Disk {
     pub contradicted: Option<(u64, u64)>,
     /// The file beside the Raft log.
     pub history: Option<HistoryRecord>,
-    /// Files of the host's own: through which slot they have each partition.
-    pub host_files: Vec<(PartitionId, Slot)>,
+    pub host_files: HostFiles,
     /// The index of the stored snapshot, if that is known to be intact.
     snapshot: Option<u64>,
     /// That snapshot was saved for an adoption.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use mako_raft::ids::{GroupId, ProcessId, RunId, Slot};
+use mako_raft::ids::{GroupId, ProcessId, RunId};
 use mako_raft::replica::{FormerMembers, Recovered, Replica, ReplicaConfig, StartConfig};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::cluster::Place;
@@ -119,11 +119,21 @@ impl World {
         };
         let mut process = Process::new(launch, machine, &mut self.cx);
         process.seen.found_snapshot_ahead = is_snapshot_ahead;
+        let files = &machine.disk().host_files;
+        for (partition, table) in files.tables() {
+            *process.host.ledger_mut().expect("only a ledger has files").table_mut(partition) =
+                table;
+        }
+        // Some hosts report their files at once, and others only after the next log.
+        if !files.slots().is_empty() && self.cx.random.chance(500) {
+            process.host_files = files.slots();
+        }
         if let Some(start) = &start {
-            process.holdings.database.recovers(start, &machine.disk().host_files);
+            process.holdings.database.recovers(start, files);
             // A host with its own files is given the logs from the start of the Raft log again.
-            for stream in start.streams.iter().filter(|_| self.cx.plan.has(Feature::HostFiles)) {
-                process.continue_after(position(stream.partition), Slot(stream.last_slot.0));
+            for stream in &start.streams {
+                let slot = stream.last_slot.min(files.slot(stream.partition));
+                process.continue_after(position(stream.partition), slot);
             }
         }
         machine.process = Some(life);
@@ -227,7 +237,7 @@ impl World {
         let (mut recovered, older) =
             disk.open(id, plan.has(Feature::Unsynced), tail_bytes, random)?;
         if let Some(found) = &mut recovered {
-            found.host_has.clone_from(&disk.host_files);
+            found.host_has = disk.host_files.slots();
         }
         config.older = Some(older);
         Ok(recovered)

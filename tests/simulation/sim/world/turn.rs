@@ -1,7 +1,7 @@
 //! The steps of a process's threads, and what becomes of the outputs of its turn.
 
 use bytes::Bytes;
-use mako_raft::ids::{GroupId, ProcessId};
+use mako_raft::ids::{GroupId, ProcessId, Slot};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::output::{Event, Outputs, WorkItem};
 use mako_raft::replica::{wire, Replica};
@@ -84,6 +84,9 @@ pub(super) fn step(world: &mut World, id: LifeId, thread: Thread) -> Checked {
         Thread::Store => run_store(world, id)?,
         _ => {
             life.threads.step(thread, &world.machines[machine].defects, &mut world.cx)?;
+            for partition in life.threads.applier.take_committed() {
+                write_host_file(world, id, partition);
+            }
             cluster::collect(world, machine)?;
         }
     }
@@ -114,15 +117,19 @@ fn write_log(world: &mut World, id: LifeId) -> Checked {
     (life.persisted, life.log_bytes, life.needs_turn) =
         (life.writing, Some(disk.log_bytes()), true);
     if world.cx.plan.has(Feature::HostFiles) && world.cx.random.chance(100) {
-        // A partition that has had no log since the restart keeps its file.
-        for (partition, slot) in life.applier.slots().enumerate().filter(|(_, it)| it.0 > 0) {
-            let file = (partition_id(partition), slot);
-            disk.host_files.retain(|it| it.0 != file.0);
-            disk.host_files.push(file);
-            life.host_files.push(file);
-        }
+        (0..world.cx.plan.partitions).for_each(|partition| write_host_file(world, id, partition));
     }
     Ok(())
+}
+
+/// The host makes a table durable, and reports that. A load that is incomplete leaves the file alone.
+fn write_host_file(world: &mut World, id: LifeId, partition: usize) {
+    let life = &mut world.lives[id];
+    let table = life.host.ledger().expect("only a ledger has files").delivered_table(partition);
+    if table.slot > 0 {
+        world.machines[life.machine].storage.disk.host_files.write(partition, table);
+        life.threads.host_files.push((partition_id(partition), Slot(table.slot)));
+    }
 }
 
 fn run_store(world: &mut World, id: LifeId) -> Checked {

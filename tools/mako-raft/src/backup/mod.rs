@@ -1,15 +1,19 @@
-//! `mako-raft backup` and `restore`. The format and the sources are in [`mako_raft::backup`].
+//! `mako-raft backup`, `restore` and `import`. The format and the sources are in [`mako_raft::backup`].
 //!
 //! - `create.rs`: backs up a replica or a directory
 //! - `sources.rs`: chooses the replica
-//! - `restore.rs`: from a backup to the data directory of a new shard's first replica
+//! - `restore.rs`, `import.rs`: create a new shard from a backup, or from a host's own files
+//! - `first_replica.rs`, `seed.rs`: the replica that both prepare, and its Raft log
 //! - `retained.rs`: fetches a backup that a replica sends itself
 //! - `set.rs`: the directory with the backup of a cluster
 //! - `streams.rs`: files, standard input and output, and the progress line
 
 mod create;
+mod first_replica;
+mod import;
 mod restore;
 mod retained;
+mod seed;
 mod set;
 mod sources;
 mod streams;
@@ -25,6 +29,7 @@ use mako_raft::types::cluster::{Opening, Place};
 use mako_raft::types::snapshot::Provenance;
 
 pub use create::{raise_file_limit, run as create};
+pub use import::run as import;
 pub use restore::run as restore;
 pub use retained::Retained;
 pub use set::{verify_all as verify_sets, BackupSet, Part};

@@ -113,7 +113,7 @@ pub struct Advert {
     pub snapshot_confirmed: Option<LogIndex>,
     /// To peers of level 8: a check has cast doubt on its database.
     pub is_in_doubt: bool,
-    /// To peers of level 8: its last save failed.
+    /// To peers of level 8: its last save failed, or the next would not fit.
     pub has_failed_save: bool,
     /// To peers of level 11. `None` if something waits for a snapshot, or its release cannot tell.
     pub leeway: Option<Leeway>,

@@ -22,6 +22,8 @@ use crate::types::payload;
 
 const BASE_SEGMENTS: u64 = 5;
 const ALLOWANCE_SEGMENTS: u64 = 4;
+/// Compaction cannot make the log shorter than this.
+const LOG_SEGMENTS_MIN: u64 = 4;
 /// A database may have grown by this fraction since its last snapshot.
 const GROWTH_DIVISOR: u64 = 8;
 /// Other replicas may be spending the same free space, so each commits only this fraction of it.
@@ -42,6 +44,16 @@ pub struct Slack {
     pub bytes: i64,
     pub log_bytes: u64,
     pub segment_bytes: u64,
+}
+
+impl Slack {
+    /// What is left beside a temporary snapshot of `bytes`, of which `stored_bytes` are on the disk
+    /// already. `None` if it would not fit even beside the shortest log.
+    pub fn beside_snapshot(self, bytes: u64, stored_bytes: u64) -> Option<Self> {
+        let left = self.bytes + signed(stored_bytes) - signed(bytes);
+        let fits = left + signed(self.log_bytes) >= signed(LOG_SEGMENTS_MIN * self.segment_bytes);
+        (fits || bytes == 0).then_some(Self { bytes: left.min(self.bytes), ..self })
+    }
 }
 
 #[derive(Debug, Default)]

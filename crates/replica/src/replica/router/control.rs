@@ -57,7 +57,8 @@ impl Replica {
     fn raise_level_for_checkpoints(&mut self) {
         let level = Level::LIGHT_CHECKPOINTS;
         if self.leads_below(level)
-            && (self.will_compact() || self.compactor.has_early_checkpoints(self.policy()))
+            && (self.will_compact()
+                || self.compactor.has_early_checkpoints(self.policy(), self.entries_after()))
             && self.peers.all().all(|(id, peer)| peer.knows(level) || !self.config.belongs(id))
         {
             self.propose_once(Control::Level(level));

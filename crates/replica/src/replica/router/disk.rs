@@ -73,11 +73,20 @@ impl Replica {
         let savers = policy.sources.reliable().map(|(process, its)| (process, its.saving));
         let savers = savers.chain([(self.config.me, save)]).filter(|&(_, its)| is_waiting(its));
         let savers = savers.map(|(process, _)| process).collect();
-        let sizes = (self.compactor.is_enabled(policy))
-            .then(|| (policy.catalog.bytes(), draft_bytes.unwrap_or(0)));
-        self.budget.set_snapshots(sizes);
+        let (stored_bytes, written_bytes) = (policy.catalog.bytes(), draft_bytes.unwrap_or(0));
+        // The host's own files let the log be compacted without a snapshot, so no writer waits for one.
+        let is_temporary = self.compactor.has_host_files();
+        let sizes = if is_temporary { (0, 0) } else { (stored_bytes, written_bytes) };
+        let (is_compacted, expected_bytes) =
+            (self.compactor.is_enabled(policy), policy.catalog.expected_bytes());
+        self.budget.set_snapshots(is_compacted.then_some(sizes));
         self.budget.set_waiting_savers(savers);
-        self.compactor.set_slack(self.budget.slack());
+        if is_temporary {
+            self.leave_space_for_snapshot(expected_bytes, stored_bytes + written_bytes);
+        } else {
+            self.snapshots.set_lacks_space(false);
+            self.compactor.set_slack(self.budget.slack());
+        }
         let before = self.judgement.state();
         let message = self.judgement.tick(&Observation {
             now: self.now(),
@@ -97,6 +106,23 @@ impl Replica {
             }
         }
         self.abandon_full_disk();
+    }
+
+    /// Compaction leaves space for a temporary snapshot. If none could fit, the log is all the more
+    /// needed, because only that can bring a follower up to date.
+    fn leave_space_for_snapshot(&mut self, bytes: u64, stored_bytes: u64) {
+        let slack = self.budget.slack();
+        let left = slack.and_then(|it| it.beside_snapshot(bytes, stored_bytes));
+        let lacks_space = slack.is_some() && left.is_none() && self.host.has_snapshots();
+        self.compactor.set_slack(left.or(slack));
+        self.snapshots.set_lacks_space(lacks_space);
+        if lacks_space {
+            let text = format!(
+                "a snapshot of {bytes} bytes would not fit in raft.data_dir, so this replica can \
+                 neither be backed up nor rebuild another; add space"
+            );
+            self.warn("snapshot space", text);
+        }
     }
 
     /// A transfer needs the accepted logs to be committed. If they do not fit, only an election helps.

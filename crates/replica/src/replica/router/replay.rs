@@ -28,9 +28,7 @@ impl Replica {
 
     /// Called on each tick of a member.
     pub(super) fn tick_replay(&mut self) {
-        let is_enabled = self.config.levels.know(Level::REPLAY_TIMES)
-            && self.host.has_snapshots()
-            && !self.compactor.has_host_files();
+        let is_enabled = self.config.levels.know(Level::REPLAY_TIMES) && self.host.has_snapshots();
         let saves_block = match self.host.database().save_mode() {
             SaveMode::Captured => false,
             SaveMode::LiveScan => !self.has_level(Level::WATERMARK),

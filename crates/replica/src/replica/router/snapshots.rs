@@ -63,6 +63,11 @@ impl Replica {
         self.compactor.set_persisted(partition, slot);
     }
 
+    /// Reports how large the host expects a snapshot to be.
+    pub fn set_snapshot_bytes(&mut self, bytes: u64) {
+        self.snapshots.set_expected_bytes(bytes);
+    }
+
     /// Whether the host's database can have every log. `None` until that is known, because an empty
     /// replica may have to start after logs that the others have dropped.
     pub fn has_all_logs(&self) -> Option<bool> {
@@ -248,6 +253,9 @@ impl Replica {
             is_checking: self.checks.is_active(),
             check: self.check_effects(),
             compacts_by_snapshot: self.compactor.follows_snapshots(policy),
+            has_host_files: self.compactor.has_host_files(),
+            is_snapshot_spare: node
+                .is_some_and(|node| self.compactor.is_snapshot_spare(policy, node, entries_after)),
             compaction_need: self.compactor.need(policy, entries_after),
             checkpoint_progress: self
                 .compactor
@@ -255,6 +263,7 @@ impl Replica {
                 .filter(|_| self.config.levels.know(Level::LIGHT_CHECKPOINTS))
                 .filter(|_| !self.judgement.is_damaged()),
             is_short_of_space: self.space_wait().is_some(),
+            is_nearly_full: self.compactor.is_nearly_full(),
             is_space_overdue: self.judgement.is_space_overdue(),
             will_drop_entries: self.will_drop_entries(),
         }
@@ -399,6 +408,19 @@ impl Replica {
         self.snapshots.set_stalled_peers(&self.host, stalled);
         self.with_snapshots(|snapshots, _, view| snapshots.set_peers(&current, level2, view));
         self.compact_log();
+        self.warn_of_unreported_files();
+    }
+
+    fn warn_of_unreported_files(&mut self) {
+        let overdue = self.compactor.overdue_report(self.dispatcher.delivered_index());
+        if let Some((partition, slot)) = overdue.filter(|_| self.has_database()) {
+            let text = format!(
+                "the log on disk cannot be compacted, because the host has reported its own files \
+                 only through slot {slot} of partition {partition}; call set_persisted whenever \
+                 they are durable, or the disk will fill up"
+            );
+            self.warn("unreported files", text);
+        }
     }
 
     /// Called after each applied entry, because a save starts where no fragmented log is open.
@@ -540,10 +562,14 @@ impl Replica {
         self.compactor.is_checkpoint_near(self.policy()) && self.takes_part()
     }
 
-    /// If a long replay has made a checkpoint due, returns how many bytes it may rewrite.
+    /// If a long replay or an adoption has made a checkpoint due, returns how many bytes it may rewrite.
     fn early_checkpoint(&self) -> Option<usize> {
-        let applied = self.dispatcher.head().applied();
-        self.compactor.early_checkpoint(self.policy(), applied, self.entries_after())
+        let (policy, head, after) = (self.policy(), self.dispatcher.head(), self.entries_after());
+        let after_adoption =
+            self.compactor.checkpoint_after_adoption(policy, head.applied(), after);
+        after_adoption
+            .filter(|_| self.has_level(Level::LIGHT_CHECKPOINTS) && head.is_between_logs())
+            .or_else(|| self.compactor.early_checkpoint(policy, head.applied(), after))
     }
 
     pub(super) fn checkpoint_if_due(&mut self) {
@@ -571,7 +597,8 @@ impl Replica {
         if !view.is_short_of_space {
             limit = limit.min(self.retention.droppable());
         }
-        let Some(furthest) = self.compactor.target(view.entries_after, |index| index <= limit)
+        let Some(furthest) =
+            self.compactor.target(policy, view.entries_after, |index| index <= limit)
         else {
             return;
         };
@@ -580,7 +607,9 @@ impl Replica {
         let (awaited, dropped): (Vec<Laggard>, Vec<Laggard>) =
             laggards.into_iter().partition(|it| self.compactor.waits_for(it, can_rebuild));
         let limit = awaited.iter().map(|it| it.matched).fold(furthest, Ord::min);
-        let target = self.compactor.target(view.entries_after, |index| index <= limit);
+        let target = self.compactor.target(policy, view.entries_after, |index| index <= limit);
+        // The snapshot is deleted once this compaction is durable.
+        let must_sync = self.compactor.uncompacted_adoption(policy, view.entries_after).is_some();
         if let Some(Laggard { process, .. }) =
             awaited.iter().find(|it| self.compactor.is_far_behind(it.matched))
         {
@@ -602,7 +631,8 @@ impl Replica {
             );
             self.remind("retention", "given up", Severity::Warning, text);
         }
-        if let Some(write) = self.phase.node_mut().and_then(|it| self.compactor.compact(it, index))
+        if let Some(write) =
+            self.phase.node_mut().and_then(|it| self.compactor.compact(it, index, must_sync))
         {
             self.out.writes.push(write);
             self.log(Severity::Info, format!("compacted the log up to entry {index}"));

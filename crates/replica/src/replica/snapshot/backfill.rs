@@ -96,8 +96,7 @@ impl Backfill {
             && demand.stored.is_some()
             && matches!(self.file, File::Holds(_))
         {
-            self.file = File::Empty;
-            self.change = Some(start(GapTask::Remove, out));
+            self.remove(out);
         }
         self.read_ahead(view, out);
         let reach = needed_after.map(|index| self.reach(index)).filter(in_gap);
@@ -114,6 +113,11 @@ impl Backfill {
             self.change = Some(start(GapTask::Append(view.lineage, entries), out));
         }
         fetcher.poll(sources, view, out)
+    }
+
+    pub fn remove(&mut self, out: &mut Actions) {
+        self.file = File::Empty;
+        self.change = Some(start(GapTask::Remove, out));
     }
 
     fn read_ahead(&mut self, view: &View, out: &mut Actions) {

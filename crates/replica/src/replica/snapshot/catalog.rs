@@ -43,6 +43,8 @@ pub struct Catalog {
     /// That of the last applied entry. It decides whether the stored snapshot may be used.
     epoch: Epoch,
     has_ever_stored: bool,
+    /// The size of the last snapshot, or what the host has said since. 0 if it is unknown.
+    expected_bytes: u64,
     /// The snapshot whose adoption is being prepared, if it is also valid without that.
     nominee: Option<SnapshotId>,
 }
@@ -123,6 +125,14 @@ impl Catalog {
         self.stored.as_ref().map_or(0, |stored| stored.manifest.bytes())
     }
 
+    pub fn expected_bytes(&self) -> u64 {
+        self.expected_bytes
+    }
+
+    pub fn set_expected_bytes(&mut self, bytes: u64) {
+        self.expected_bytes = bytes;
+    }
+
     /// The snapshot and all later entries are available here.
     pub fn is_usable(&self, view: &View) -> bool {
         self.index().is_some_and(|index| index >= view.entries_after)
@@ -184,6 +194,7 @@ impl Catalog {
     }
 
     pub fn replace(&mut self, manifest: Manifest, source: ProcessId, view: &View) {
+        self.expected_bytes = manifest.bytes();
         self.stored = Some(Stored { id: manifest.id(), manifest, source, since: view.now });
         (self.verification, self.has_ever_stored) = (Verification::None, true);
         (self.verified_at, self.used_at) = (view.now, view.now);

@@ -41,6 +41,10 @@ impl Compaction {
         self.uses_newest = uses_newest;
     }
 
+    pub fn oldest(&self) -> Option<LogIndex> {
+        self.checkpoints.first().copied()
+    }
+
     pub fn newest(&self) -> Option<LogIndex> {
         self.checkpoints.last().copied()
     }

@@ -4,6 +4,9 @@
 //! A long replay (`replay_mark.rs`) brings both forward. An early checkpoint is written only if the
 //! log has no other after its start, and is used early only if no member lacks an entry before it.
 //! The checkpoints after an absent follower's last entry are therefore still a full distance apart.
+//!
+//! For a host with its own files, a snapshot is a temporary copy that sets neither the distance nor
+//! the limit. An adoption brings the compaction forward, because a restart needs that copy until then.
 
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot, Term};
 use crate::replica::config::ReplicaConfig;
@@ -46,6 +49,8 @@ pub struct Compactor {
     replay_mark: LogIndex,
     /// No member lacks the entries up to this one.
     unneeded: LogIndex,
+    /// The id of the write with the last compaction.
+    last_compaction: u64,
 }
 
 impl Compactor {
@@ -60,6 +65,7 @@ impl Compactor {
             slack: None,
             replay_mark: LogIndex(0),
             unneeded: LogIndex(0),
+            last_compaction: 0,
         }
     }
 
@@ -136,6 +142,35 @@ impl Compactor {
         self.host_files.check_claim((term, index), streams)
     }
 
+    /// A partition that the host has not reported for so long that compaction is overdue.
+    pub fn overdue_report(&self, delivered: LogIndex) -> Option<(PartitionId, Slot)> {
+        self.host_files.overdue(delivered, &self.own_partitions)
+    }
+
+    /// A restart would not need the stored snapshot, and the host can always save another.
+    pub fn is_snapshot_spare(&self, policy: Policy<'_>, node: &Node, after: LogIndex) -> bool {
+        let Some(stored) = policy.catalog.held().filter(|_| self.host_files.exist()) else {
+            return false;
+        };
+        // Below that level, no record makes a compaction durable.
+        let is_past_adoption = || {
+            node.level() >= Level::LIGHT_CHECKPOINTS
+                && self.uncompacted_adoption(policy, after).is_none()
+                && node.has_written(self.last_compaction)
+        };
+        self.host_files.are_durable_through(&stored.manifest.start.streams, &self.own_partitions)
+            && policy.database.can_save_as_leader()
+            && (policy.catalog.epoch().entry == LogIndex(0) || is_past_adoption())
+    }
+
+    /// The last adoption, until the log starts at an own checkpoint after it. A restart distrusts the
+    /// host's files meanwhile, because their slots do not show whether they were replaced.
+    pub fn uncompacted_adoption(&self, policy: Policy<'_>, after: LogIndex) -> Option<LogIndex> {
+        let entry = policy.catalog.epoch().entry;
+        let is_compacted = after >= entry && self.checkpoints.oldest() == Some(after);
+        (self.host_files.exist() && entry > LogIndex(0) && !is_compacted).then_some(entry)
+    }
+
     // Checkpoints.
 
     /// The log is compacted up to snapshots, and not up to the host's own files.
@@ -156,14 +191,16 @@ impl Compactor {
         need.filter(|_| self.follows_snapshots(policy))
     }
 
-    /// A long replay has made a snapshot due, which an early checkpoint follows.
-    pub fn has_early_checkpoints(&self, policy: Policy<'_>) -> bool {
+    /// A long replay or an adoption will cause an early checkpoint.
+    pub fn has_early_checkpoints(&self, policy: Policy<'_>, entries_after: LogIndex) -> bool {
         self.replay_mark > LogIndex(0) && self.follows_snapshots(policy)
+            || self.uncompacted_adoption(policy, entries_after).is_some()
     }
 
     /// How much the log grows between two checkpoints.
     pub fn distance_bytes(&self, policy: Policy<'_>) -> u64 {
-        self.fitted(self.log_disk_bytes.max(policy.catalog.bytes()))
+        let snapshot_bytes = if self.host_files.exist() { 0 } else { policy.catalog.bytes() };
+        self.fitted(self.log_disk_bytes.max(snapshot_bytes))
     }
 
     /// Shortens a distance to what the disk has space for. The log is removed in whole segments.
@@ -204,6 +241,20 @@ impl Compactor {
             && self.checkpoints.newest() <= Some(entries_after)
             && policy.catalog.index() >= Some(self.replay_mark)
             && self.follows_snapshots(policy);
+        is_due.then(|| self.checkpoints.checkpoint_allowance(applied, 0))?
+    }
+
+    /// The same for the checkpoint that lets the snapshot of an adoption be deleted.
+    pub fn checkpoint_after_adoption(
+        &self,
+        policy: Policy<'_>,
+        applied: LogIndex,
+        entries_after: LogIndex,
+    ) -> Option<usize> {
+        let adoption = self.uncompacted_adoption(policy, entries_after)?;
+        let is_due = self.host_files.newest_checkpoint() < Some(adoption)
+            && applied > entries_after
+            && policy.catalog.held().is_some();
         is_due.then(|| self.checkpoints.checkpoint_allowance(applied, 0))?
     }
 
@@ -267,13 +318,15 @@ impl Compactor {
     /// The latest checkpoint after `entries_after` up to which `is_unneeded` allows compaction.
     pub fn target(
         &self,
+        policy: Policy<'_>,
         entries_after: LogIndex,
         is_unneeded: impl Fn(LogIndex) -> bool,
     ) -> Option<LogIndex> {
+        let adoption = self.uncompacted_adoption(policy, entries_after);
         let early = self.checkpoints.newest().filter(|&index| {
+            let shortens_replay = index < self.replay_mark && index <= self.unneeded;
             index > entries_after
-                && index < self.replay_mark
-                && index <= self.unneeded
+                && (shortens_replay || adoption.is_some_and(|entry| index >= entry))
                 && is_unneeded(index)
         });
         early.or_else(|| self.checkpoints.target(entries_after, is_unneeded))
@@ -299,8 +352,9 @@ impl Compactor {
         self.checkpoints.checkpoints_after(index) >= CHECKPOINTS_FOR_STOPPED
     }
 
-    pub fn compact(&mut self, node: &mut Node, index: LogIndex) -> Option<Write> {
-        let write = node.cut_behind(index)?;
+    pub fn compact(&mut self, node: &mut Node, index: LogIndex, must_sync: bool) -> Option<Write> {
+        let mut write = node.cut_behind(index)?;
+        (write.must_sync, self.last_compaction) = (must_sync, write.id);
         self.checkpoints.compacted(index);
         self.host_files.compacted(index);
         Some(write)

@@ -92,12 +92,18 @@ pub struct View {
     pub check: CheckView,
     /// The log on disk is compacted up to snapshots, so the stored one must be kept.
     pub compacts_by_snapshot: bool,
+    /// The host keeps its database in its own files, so a snapshot is only a temporary copy.
+    pub has_host_files: bool,
+    /// Those files make the stored snapshot unnecessary.
+    pub is_snapshot_spare: bool,
     /// Compaction needs a snapshot with at least this index.
     pub compaction_need: Option<LogIndex>,
     /// The millionths of the way from the last checkpoint to the next. `None` forbids pacing.
     pub checkpoint_progress: Option<u64>,
     /// The replica takes no logs until it has compacted, or until its followers have.
     pub is_short_of_space: bool,
+    /// That will soon be so.
+    pub is_nearly_full: bool,
     /// Its own shortage has outlasted a routine compaction, so no peer should keep entries for it.
     pub is_space_overdue: bool,
     /// The log in memory is about to lose entries, so a replica may soon need a snapshot.

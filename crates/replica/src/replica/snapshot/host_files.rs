@@ -1,6 +1,6 @@
 //! Tracks a host that keeps its database in its own files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{LogIndex, PartitionId, Slot, Term};
 use crate::replica::log_start::{LogStart, StreamStart};
@@ -9,6 +9,8 @@ use crate::replica::log_start::{LogStart, StreamStart};
 #[derive(Debug, Default)]
 pub struct HostFiles {
     slots: BTreeMap<PartitionId, Slot>,
+    /// The host has only claimed the slots of these. After a kill, they may be in the page cache alone.
+    unreported: BTreeSet<PartitionId>,
     /// The checkpoints after the log start, ascending. Those that the files have reached stay,
     /// because a load can take the files back.
     checkpoints: Vec<LogStart>,
@@ -22,7 +24,8 @@ pub struct HostFiles {
 
 impl HostFiles {
     pub fn new(claimed: Vec<(PartitionId, Slot)>) -> Self {
-        Self { slots: claimed.iter().copied().collect(), claimed, ..Self::default() }
+        let slots: BTreeMap<_, _> = claimed.iter().copied().collect();
+        Self { unreported: slots.keys().copied().collect(), slots, claimed, ..Self::default() }
     }
 
     pub fn exist(&self) -> bool {
@@ -31,6 +34,7 @@ impl HostFiles {
 
     pub fn set_persisted(&mut self, partition: PartitionId, slot: Slot) {
         self.slots.insert(partition, slot);
+        self.unreported.remove(&partition);
     }
 
     pub fn add_checkpoint(&mut self, start: LogStart) {
@@ -45,6 +49,9 @@ impl HostFiles {
     }
 
     pub fn compacted(&mut self, index: LogIndex) {
+        if let Some(checkpoint) = self.checkpoints.iter().find(|it| it.index >= index) {
+            self.log_start.clone_from(&checkpoint.streams);
+        }
         self.checkpoints.retain(|checkpoint| checkpoint.index > index);
     }
 
@@ -53,11 +60,38 @@ impl HostFiles {
         self.exist() && self.reach(&self.log_start, own)
     }
 
+    /// This incarnation has reported that they durably contain the logs up to there and to `streams`.
+    pub fn are_durable_through(&self, streams: &[StreamStart], own: &[PartitionId]) -> bool {
+        self.reach_log(own)
+            && self.reach(streams, own)
+            && self.unreported.is_empty()
+            && !self.has_unchecked_claim()
+    }
+
     fn reach(&self, streams: &[StreamStart], own: &[PartitionId]) -> bool {
-        streams.iter().all(|stream| {
+        self.first_behind(streams, own).is_none()
+    }
+
+    fn first_behind(
+        &self,
+        streams: &[StreamStart],
+        own: &[PartitionId],
+    ) -> Option<(PartitionId, Slot)> {
+        streams.iter().filter(|stream| own.contains(&stream.partition)).find_map(|stream| {
             let slot = self.slots.get(&stream.partition).copied().unwrap_or_default();
-            slot >= stream.required_slot() || !own.contains(&stream.partition)
+            (slot < stream.required_slot()).then_some((stream.partition, slot))
         })
+    }
+
+    /// A partition whose reported slot lies more than the distance between two checkpoints before
+    /// the entry `delivered`, and that slot.
+    pub fn overdue(&self, delivered: LogIndex, own: &[PartitionId]) -> Option<(PartitionId, Slot)> {
+        let earlier = self.checkpoints.iter().rev().filter(|it| it.index <= delivered).nth(1)?;
+        self.first_behind(&earlier.streams, own)
+    }
+
+    pub fn newest_checkpoint(&self) -> Option<LogIndex> {
+        self.checkpoints.last().map(|checkpoint| checkpoint.index)
     }
 
     /// The latest checkpoint up to which the files contain the logs of all `own` partitions.

@@ -87,6 +87,7 @@ pub struct Saver {
     last_progress: Time,
     backoff: Backoff,
     retry_at: Time,
+    lacks_space: bool,
     /// The reason of the last failure, until it is taken.
     failure: Option<String>,
     /// The index of the last scan that was cancelled or has failed.
@@ -116,14 +117,18 @@ impl Saver {
         &self.backoff
     }
 
-    /// The last save that came to an end has failed.
+    pub fn set_lacks_space(&mut self, lacks_space: bool) {
+        self.lacks_space = lacks_space;
+    }
+
+    /// The last save that came to an end has failed, or the next is not expected to fit.
     pub fn has_failed(&self) -> bool {
-        self.backoff.failures() > 0
+        self.backoff.failures() > 0 || self.lacks_space
     }
 
     /// The failed save should be repeated now, even if nobody needs it.
     pub fn is_retry_due(&self, now: Time) -> bool {
-        self.has_failed() && now >= self.retry_at
+        self.has_failed() && !self.lacks_space && now >= self.retry_at
     }
 
     /// The host's own threads have shown no progress for longer than a save should. Callbacks that
@@ -157,7 +162,7 @@ impl Saver {
         self.is_in_callbacks() || self.is_scanning()
     }
 
-    /// The host has shown no progress for as long as the scheduler waits for it.
+    /// The host has shown no progress for many times as long as a save should take.
     pub fn is_hung(&self, now: Time) -> bool {
         let patience_ms = self.patience_ms() * STALLS_BEFORE_FALLBACK;
         self.reads_database() && now.millis_since(self.last_progress) >= patience_ms

@@ -16,6 +16,8 @@ use super::context::View;
 pub const STALLED_SAVE_MS: u64 = 25_000;
 /// A stalled follower is given this many times longer before the leader is paused instead.
 pub const STALLS_BEFORE_FALLBACK: u64 = 10;
+/// Nor does the leader stop serving while a follower's save has been silent for less than this.
+const SILENT_SAVE_MS: u64 = 600_000;
 /// The time for a request to show in the chosen replica's advert, besides two round trips.
 const ANSWER_MS: u64 = 200;
 /// The time for the adverts of all connected replicas to arrive.
@@ -28,11 +30,16 @@ pub fn answer_ms(view: &View) -> u64 {
 }
 
 /// What the scheduler knows about the shard.
+#[derive(Default)]
 pub struct Shard<'a> {
     /// The adverts of the connected replicas, including this one.
     pub adverts: &'a [(ProcessId, Advert)],
     /// A follower of an earlier release may be able to save.
     pub has_level2_source: bool,
+    /// The host gets no logs during a save.
+    pub saves_block: bool,
+    /// The operator has asked this replica for a snapshot.
+    pub is_requested: bool,
 }
 
 /// How far a replica has got with a save, and with the replay after a save or a load.
@@ -136,11 +143,20 @@ impl Scheduler {
         {
             return None;
         }
-        if let Some(choice) = self.choose(SaveAbility::Now, shard, view) {
+        let fallback_ms = patience_ms.saturating_mul(STALLS_BEFORE_FALLBACK);
+        let is_running = |&(work, since): &(Work, Time)| {
+            work.save.is_some_and(|it| it.index.is_some())
+                && is_recent(since, fallback_ms.max(SILENT_SAVE_MS))
+        };
+        let is_pressed = shard.is_requested || view.is_short_of_space || view.is_nearly_full;
+        let spares_leader = !is_pressed && self.busy.values().any(is_running);
+        let may_save =
+            |process| !(spares_leader && shard.saves_block && view.leader == Some(process));
+        let savers: Vec<_> = shard.adverts.iter().copied().filter(|it| may_save(it.0)).collect();
+        if let Some(choice) = self.choose(SaveAbility::Now, &savers, view) {
             return Some(choice);
         }
-        let fallback_ms = patience_ms.saturating_mul(STALLS_BEFORE_FALLBACK);
-        if self.busy.values().any(|&(_, since)| is_recent(since, fallback_ms)) {
+        if spares_leader || self.busy.values().any(|&(_, since)| is_recent(since, fallback_ms)) {
             return None;
         }
 
@@ -156,7 +172,7 @@ impl Scheduler {
         [(SaveAbility::WithPause, pause_after_ms), (SaveAbility::LastResort, last_resort_after_ms)]
             .into_iter()
             .filter(|&(_, after_ms)| !is_recent(starved_since, after_ms))
-            .find_map(|(ability, _)| self.choose(ability, shard, view))
+            .find_map(|(ability, _)| self.choose(ability, shard.adverts, view))
     }
 
     /// After [`Scheduler::poll`]: chooses one of `savers` for a snapshot that nothing depends on. Such
@@ -172,8 +188,7 @@ impl Scheduler {
         {
             return None;
         }
-        let shard = Shard { adverts: savers, has_level2_source: false };
-        self.choose(SaveAbility::Now, &shard, view).map(|(process, _)| process)
+        self.choose(SaveAbility::Now, savers, view).map(|(process, _)| process)
     }
 
     fn watch_busy_replicas(&mut self, shard: &Shard<'_>, view: &View) {
@@ -199,10 +214,10 @@ impl Scheduler {
     fn choose(
         &mut self,
         ability: SaveAbility,
-        shard: &Shard<'_>,
+        adverts: &[(ProcessId, Advert)],
         view: &View,
     ) -> Option<(ProcessId, SaveAbility)> {
-        let able = shard.adverts.iter().filter(|(_, advert)| advert.ability == ability);
+        let able = adverts.iter().filter(|(_, advert)| advert.ability == ability);
         let process = able
             .map(|&(process, _)| process)
             .min_by_key(|process| (Some(*process) == view.leader, self.requested.get(process)))?;

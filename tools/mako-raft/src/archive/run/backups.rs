@@ -79,8 +79,13 @@ fn is_due(context: &Context, newest: &BackupName, since: &Tip, tip: &Tip) -> boo
     let Some(Ok(holdings)) = source.map(|it| it.holdings()) else { return false };
     // A backup has the replica's snapshot, and all entries after it.
     let after_snapshot = holdings.commit.0.saturating_sub(holdings.snapshot_index().0);
-    let estimate = (after_snapshot.saturating_mul(bytes / entries.max(1)))
-        .saturating_add(holdings.snapshot.map_or(0, |it| it.bytes()));
+    let estimate = if holdings.lacks_snapshot() {
+        // The host has its own files, and would save a new one.
+        tip.chain.file(newest).metadata().map_or(u64::MAX, |file| file.len())
+    } else {
+        (after_snapshot.saturating_mul(bytes / entries.max(1)))
+            .saturating_add(holdings.snapshot.map_or(0, |it| it.bytes()))
+    };
     (bytes - REPLAY_BYTES_MIN) / REPLAY_FACTOR > estimate
 }
 

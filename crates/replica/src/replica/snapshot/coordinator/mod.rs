@@ -161,6 +161,16 @@ impl Snapshots {
         }
     }
 
+    /// The size that the host expects its next snapshot to have.
+    pub fn set_expected_bytes(&mut self, bytes: u64) {
+        self.catalog.set_expected_bytes(bytes);
+    }
+
+    /// Whether a snapshot of that size would not fit on the disk.
+    pub fn set_lacks_space(&mut self, lacks_space: bool) {
+        self.saver.set_lacks_space(lacks_space);
+    }
+
     /// Submitters are held, and the intake queues are empty.
     pub fn intakes_drained(&mut self) {
         self.adoption.iter_mut().for_each(Adoption::intakes_drained);

@@ -274,12 +274,17 @@ impl Snapshots {
         let is_useful = view.compacts_by_snapshot
             || view.is_durable && self.policy(host).has_restart_point(view)
             || self.catalog.is_usable(view);
-        let is_obsolete = !is_useful && self.catalog.ms_since_used(view) >= UNUSED_MS;
+        let is_spare = view.is_snapshot_spare
+            && !(view.has_gap || view.is_checking || view.check.has_difference);
+        let is_obsolete = (is_spare || !is_useful) && self.catalog.ms_since_used(view) >= UNUSED_MS;
 
         // With a commit under way, the store would discard the new snapshot instead.
         let is_writing = !self.saver.is_idle() || self.receiver.is_active();
         if self.catalog.held().is_some() && is_obsolete && !is_writing {
             self.catalog.discard(&mut self.out);
+            if view.has_host_files {
+                self.backfill.remove(&mut self.out);
+            }
         }
         self.catalog.poll(view, &mut self.out);
     }
@@ -290,7 +295,12 @@ impl Snapshots {
             needs.is_empty() && view.is_leader() && self.policy(host).needs_trial_save(view);
         needs.extend(is_trial.then_some(Need { index: view.applied, is_urgent: false }));
         let has_level2_source = self.level2.followers(view).next().is_some();
-        let shard = Shard { adverts: &adverts, has_level2_source };
+        let shard = Shard {
+            adverts: &adverts,
+            has_level2_source,
+            saves_block: self.replay.saves_block,
+            is_requested: self.request.need().is_some(),
+        };
         // A save would replace the candidate of an adoption.
         let adoption = self.policy(host).pending_adoption();
         let is_transferring = view.is_transferring || host.is_pausing() || adoption.is_some();

@@ -10,7 +10,7 @@ use super::{lowest, Policy, PERSISTENT_FAILURES};
 
 /// The entries after a snapshot are kept this long after its last use, until peers have pinned them.
 const PIN_DELAY_MS: u64 = 1_000;
-/// The same if the snapshot depends on those entries, so that a backup must read them too.
+/// The same if a backup must read them too, because the snapshot depends on them or is temporary.
 const DEPENDENT_PIN_DELAY_MS: u64 = 5_000;
 
 impl Policy<'_> {
@@ -95,16 +95,20 @@ impl Policy<'_> {
             can_save(its) && (its.entries_after > LogIndex(0) || view.entries_after == LogIndex(0))
         };
         let is_last_source = || !self.database.can_save_as_leader() && !self.sources.any(is_source);
-        let is_dependent = self.catalog.complete_at() > LogIndex(0);
+        let is_dependent = self.catalog.complete_at() > LogIndex(0) || view.has_host_files;
         let delay_ms = if is_dependent { DEPENDENT_PIN_DELAY_MS } else { PIN_DELAY_MS };
-        // A backup in memory asks for a snapshot, and then needs the entries up to its `complete_at`.
-        let requested = self.request.need().filter(|&index| {
-            self.database.has_dependent_snapshots()
-                && !view.is_durable
-                && index >= view.entries_after
-        });
+        // Such a backup asks for a snapshot, and then needs entries after it.
+        let may_be_backup =
+            view.has_host_files || self.database.has_dependent_snapshots() && !view.is_durable;
+        let requested =
+            self.request.need().filter(|&index| may_be_backup && index >= view.entries_after);
+        let is_in_use = || self.catalog.ms_since_used(view) < delay_ms;
+        // Without the host's files, a log on disk is not compacted past its snapshot anyway.
         let is_serving = self.catalog.is_usable(view)
-            && (is_last_source() || self.catalog.ms_since_used(view) < delay_ms);
+            && match view.is_durable {
+                true => view.has_host_files && is_in_use(),
+                false => is_last_source() || is_in_use(),
+            };
         // A leader that is about to reload keeps the entries after its successor's snapshot.
         let will_reload = self.database.policy() == OnStepDown::Reload;
         let offered = self.sources.saves().chain(self.sources.snapshots().map(|id| id.index));
@@ -122,8 +126,7 @@ impl Policy<'_> {
             self.sources.saves().filter(may_be_adopted).min(),
             self.sources.lowest_pin(view),
             self.saver.draft().map(|draft| draft.start.index).filter(|&i| i >= view.entries_after),
-            // A host with its own files compacts by those alone.
-            self.catalog.index().filter(|_| is_serving && !view.is_durable),
+            self.catalog.index().filter(|_| is_serving),
         ]);
         Retained { required, desired }
     }

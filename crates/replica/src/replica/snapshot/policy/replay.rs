@@ -52,7 +52,8 @@ impl Policy<'_> {
     }
 
     fn save_ms(&self) -> u64 {
-        self.measured_saves_ms().min().unwrap_or(0).max(self.catalog.bytes() / SAVED_BYTES_PER_MS)
+        let assumed_ms = self.catalog.expected_bytes() / SAVED_BYTES_PER_MS;
+        self.measured_saves_ms().min().unwrap_or(0).max(assumed_ms)
     }
 
     fn load_ms(&self) -> u64 {
@@ -180,8 +181,13 @@ impl Policy<'_> {
     fn allows_shortcut(&self, view: &View) -> bool {
         // In memory, the entries that arrive during the load may not fit. A new save is then needed.
         let could_retry = view.is_durable || self.sources.any(can_save_reliably);
+        // The host's own files may be far larger than anything that this process has seen.
+        let knows_cost =
+            !view.has_host_files || self.is_log_whole(view) || self.catalog.expected_bytes() > 0;
         self.long_replay_ms(view).is_some()
             && self.replay.can_load
+            && knows_cost
+            && !view.is_host_ahead
             && could_retry
             && view.has_leader_with_database
             && view.has_all_partitions

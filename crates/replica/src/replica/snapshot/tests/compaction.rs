@@ -63,3 +63,26 @@ fn a_checkpoint_is_no_longer_covered_after_a_load_has_taken_the_files_back() {
     files.set_persisted(PartitionId(1), Slot(25));
     assert_eq!(files.covered(&[PartitionId(1)]), LogIndex(10));
 }
+
+#[test]
+fn a_claim_is_not_durable_until_the_host_has_reported_it() {
+    let (own, snapshot) = ([PartitionId(1)], log_start(30, 40).streams);
+    let mut files = HostFiles::new(vec![(PartitionId(1), Slot(50))]);
+    files.forget_claim();
+    assert!(!files.are_durable_through(&snapshot, &own));
+    for (slot, is_durable) in [(50, true), (39, false)] {
+        files.set_persisted(PartitionId(1), Slot(slot));
+        assert_eq!(files.are_durable_through(&snapshot, &own), is_durable);
+    }
+}
+
+#[test]
+fn a_report_is_overdue_once_a_whole_distance_has_been_delivered_beyond_it() {
+    let (own, mut files) = ([PartitionId(1)], HostFiles::new(vec![(PartitionId(1), Slot(5))]));
+    files.add_checkpoint(log_start(10, 20));
+    files.add_checkpoint(log_start(30, 40));
+    assert_eq!(files.overdue(LogIndex(29), &own), None);
+    assert_eq!(files.overdue(LogIndex(30), &own), Some((PartitionId(1), Slot(5))));
+    files.set_persisted(PartitionId(1), Slot(20));
+    assert_eq!(files.overdue(LogIndex(30), &own), None);
+}

@@ -21,12 +21,21 @@ fn saving(bytes: u64) -> Advert {
 
 /// Polls a new scheduler with an urgent need, at each of these times and with these adverts.
 fn choices<const N: usize>(steps: [(u64, [Advert; 3]); N]) -> [Option<ProcessId>; N] {
+    choices_in(&Shard::default(), false, steps)
+}
+
+fn choices_in<const N: usize>(
+    shard: &Shard,
+    is_nearly_full: bool,
+    steps: [(u64, [Advert; 3]); N],
+) -> [Option<ProcessId>; N] {
     let mut scheduler = Scheduler::new(&Timing::default(), false);
     steps.map(|(ms, adverts)| {
         let adverts: Vec<_> = [LEADER, FIRST, SECOND].into_iter().zip(adverts).collect();
         let need = Need { index: LogIndex(50), is_urgent: true };
-        let shard = Shard { adverts: &adverts, has_level2_source: false };
-        scheduler.poll([need].into_iter(), &shard, &at(ms)).map(|(process, _)| process)
+        let (shard, view) =
+            (Shard { adverts: &adverts, ..*shard }, View { is_nearly_full, ..at(ms) });
+        scheduler.poll([need].into_iter(), &shard, &view).map(|(process, _)| process)
     })
 }
 
@@ -72,6 +81,23 @@ fn only_a_save_without_progress_gets_a_substitute() {
     let chosen =
         choices([(0, shard(0)), (30_000, shard(1)), (54_000, shard(1)), (55_000, shard(1))]);
     assert_eq!(chosen, [None, None, None, Some(SECOND)]);
+}
+
+#[test]
+fn a_leader_does_not_stop_serving_for_a_followers_slow_save() {
+    let first_choice_ms = |leader, shard: Shard, is_nearly_full| {
+        let times = [0, 25_000, 250_000, 251_000, 600_000, 601_000];
+        let steps = times.map(|ms| (ms, [able(leader), saving(0), able(Unable)]));
+        let chosen = choices_in(&shard, is_nearly_full, steps);
+        times[chosen.iter().position(|&it| it == Some(LEADER)).unwrap()]
+    };
+    let blocking = || Shard { saves_block: true, ..Shard::default() };
+    assert_eq!(first_choice_ms(Now, blocking(), false), 600_000);
+    assert_eq!(first_choice_ms(WithPause, Shard::default(), false), 601_000);
+    assert_eq!(first_choice_ms(Now, Shard::default(), false), 25_000);
+    assert_eq!(first_choice_ms(Now, blocking(), true), 25_000);
+    assert_eq!(first_choice_ms(WithPause, blocking(), true), 251_000);
+    assert_eq!(first_choice_ms(Now, Shard { is_requested: true, ..blocking() }, false), 25_000);
 }
 
 #[test]
@@ -218,7 +244,7 @@ fn a_save_for_compaction_waits_as_long_as_a_replay_makes_progress() {
         let replaying = Advert { backlog_after: Some(LogIndex(index)), ..able(Later) };
         let adverts = [(FIRST, replaying), (SECOND, able(Now))];
         let need = Need { index: LogIndex(50), is_urgent: false };
-        let shard = Shard { adverts: &adverts, has_level2_source: false };
+        let shard = Shard { adverts: &adverts, ..Shard::default() };
         scheduler.poll([need].into_iter(), &shard, &at(ms))
     });
     assert_eq!(chosen, [None, None, Some((SECOND, Now))]);

@@ -1,0 +1,125 @@
+//! A ledger that keeps its tables in its own files, so that a snapshot is only a temporary copy.
+
+use mako_raft::types::assessment::Shortfall;
+use mako_raft::types::snapshot::DatabaseState;
+
+use crate::script::{process, serving, status, step_until};
+use crate::sim::checks::{Checked, Violation};
+use crate::sim::coverage::Count;
+use crate::sim::operator::{self, import, status::is_zero};
+use crate::sim::plan::Feature::{Batches, Discovery, Disks, HostFiles, SavesAsLeader, Snapshots};
+use crate::sim::plan::Plan;
+use crate::sim::world::{MachineId, World};
+
+fn plan() -> Plan {
+    let features = [Snapshots, SavesAsLeader, Discovery, Disks, HostFiles, Batches];
+    let mut plan = Plan { partitions: 2, part_bytes: 200_000, ..Plan::fixed(1, &features) };
+    (plan.timing.tick_ms, plan.timing.heartbeat_ms, plan.load.gap_us) = (20, 100, 200_000);
+    plan
+}
+
+fn entries_after(world: &World, machine: MachineId) -> u64 {
+    process(world, machine).replica.holdings().unwrap().entries_after.0
+}
+
+fn compacted() -> Result<World, Violation> {
+    let mut plan = plan();
+    plan.limits.log_disk_bytes = 8 << 10;
+    let mut world = serving(plan)?;
+    step_until(&mut world, 30_000, |it| (0..3).all(|machine| entries_after(it, machine) > 0));
+    Ok(world)
+}
+
+fn replace(world: &mut World, machine: MachineId) {
+    world.wipe(machine);
+    operator::reinstall(world, machine);
+}
+
+fn copies(world: &World) -> usize {
+    world.machines.iter().filter(|it| it.disk().snapshot().is_some()).count()
+}
+
+#[test]
+fn the_copies_of_a_rebuild_are_deleted_in_an_idle_shard_and_a_restart_needs_none() -> Checked {
+    let mut world = compacted()?;
+    assert_eq!(world.count(Count::Save), 0);
+    world.cx.has_load = false;
+    replace(&mut world, 2);
+    step_until(&mut world, 20_000, |it| it.count(Count::Load) == 1 && is_zero(it, 0));
+    assert_eq!(copies(&world), 2);
+    assert!(world.poll(35_000, |it| copies(it) == 0)?);
+    (0..3).for_each(|machine| world.kill(machine, "power failure"));
+    (0..3).for_each(|machine| world.start(machine));
+    step_until(&mut world, 20_000, |it| is_zero(it, 0));
+    assert_eq!([Count::Save, Count::Load].map(|it| world.count(it)), [1, 1]);
+    Ok(())
+}
+
+#[test]
+fn a_snapshot_does_not_lengthen_the_distance_between_checkpoints() -> Checked {
+    let mut world = compacted()?;
+    world.ask(1, |replica| replica.request_snapshot(false).unwrap());
+    step_until(&mut world, 5_000, |it| status(it, 1).snapshot.stored.is_some());
+    assert_eq!(status(&world, 1).disk.unwrap().checkpoint_bytes, 8 << 10);
+    Ok(())
+}
+
+#[test]
+fn an_import_reaches_every_replica_without_a_write() -> Checked {
+    let mut world = compacted()?;
+    world.cx.has_load = false;
+    world.run_ms(1_000)?;
+    let files = world.machines[1].disk().host_files.slots();
+    assert!(import::run(&mut world, 1)?);
+    step_until(&mut world, 20_000, |it| is_zero(it, 0));
+    assert!(world.machines.iter().all(|it| it.disk().host_files.slots() == files));
+    Ok(())
+}
+
+#[test]
+fn a_replica_without_space_for_a_snapshot_is_no_source() -> Checked {
+    let mut world = compacted()?;
+    let set_bytes = |world: &mut World, bytes| {
+        for machine in 0..3 {
+            world.machines[machine].limit_space(Some(1 << 20));
+            world.ask(machine, |replica| replica.set_snapshot_bytes(bytes));
+        }
+    };
+    set_bytes(&mut world, 1 << 50);
+    step_until(&mut world, 2_000, |it| status(it, 0).snapshot.sources == 0);
+    let voters = status(&world, 0).assessment.unwrap().voters;
+    assert!(voters.iter().all(|it| it.shortfall == Some(Shortfall::CannotSave)), "{voters:?}");
+    let before = world.count(Count::Delivered);
+    world.run_ms(5_000)?;
+    assert!(world.count(Count::Delivered) > before + 50 && world.count(Count::Save) == 0);
+    set_bytes(&mut world, 100 << 10);
+    step_until(&mut world, 2_000, |it| status(it, 0).snapshot.sources == 3 && is_zero(it, 0));
+    Ok(())
+}
+
+#[test]
+fn the_leader_keeps_serving_while_a_followers_blocking_save_is_silent() -> Checked {
+    let mut world = compacted()?;
+    world.machines[1].defects.saves_hang = true;
+    replace(&mut world, 2);
+    assert_eq!(world.run_to(Count::Save, 10_000)?, Some(1));
+    assert_eq!(world.run_to(Count::Save, 60_000)?, None);
+    world.machines[1].defects.saves_hang = false;
+    step_until(&mut world, 20_000, |it| is_zero(it, 0));
+    assert_eq!(status(&world, 0).snapshot.counters.saves, 0);
+    Ok(())
+}
+
+#[test]
+fn an_empty_replica_loads_a_snapshot_instead_of_a_long_replay() -> Checked {
+    let mut plan = plan();
+    plan.limits.long_replay_ms = Some(2_000);
+    let mut world = serving(plan)?;
+    world.run_ms(30_000)?;
+    world.machines[2].defects.log_us = Some(20_000);
+    replace(&mut world, 2);
+    step_until(&mut world, 20_000, |it| it.count(Count::Shortcut) == 1);
+    step_until(&mut world, 5_000, |it| status(it, 2).snapshot.database == DatabaseState::Clean);
+    assert_eq!(entries_after(&world, 0), 0);
+    Ok(())
+}
