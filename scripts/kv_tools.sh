@@ -1,10 +1,11 @@
 # shellcheck shell=bash disable=SC2154
 # Sourced after tools.sh: installs what the key-value server and its tests need.
 
-# need_libevent [PROGRAM]...: what the server's build needs, and these programs as for need_tools.
+# need_libevent [PROGRAM]...: what the builds of the example servers need, and these programs as for need_tools.
 need_libevent() {
   # need_tools looks for programs, so a missing library is passed under a name that no program has.
   [ -e /usr/include/event2/event.h ] || set -- libevent-dev "$@"
+  [ -e /usr/include/sqlite3.h ] || set -- libsqlite3-dev "$@"
   need_tools pkg-config "$@"
 }
 

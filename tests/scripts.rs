@@ -76,14 +76,11 @@ impl Sandbox {
             let script = format!("scripts/{name}.sh");
             sandbox.write(&script, fs::read(repository().join(&script)).unwrap());
         }
-        sandbox.write("scripts/kv_tools.sh", "need_kv_tools() { :; }; need_etcd_tools() { :; }");
-        // With all of these present, nothing is installed.
-        let tools =
-            "alertmanager apt-cache chromedriver chromium cmake curl dpkg-shlibdeps g++ groff \
-            ip lintian make man nft openssl pkg-config promtool python3 systemd-analyze";
-        for tool in tools.split(' ') {
-            sandbox.fake(&format!("bin/{tool}"), "exit 0");
-        }
+        // Nothing is installed, whichever tools this machine lacks.
+        let needs = "tools kv_tools node_clients etcd_tools promtool alertmanager".split(' ');
+        let stubs: Vec<_> = needs.map(|name| format!("need_{name}() {{ :; }}\n")).collect();
+        sandbox.write("scripts/kv_tools.sh", stubs.concat());
+        sandbox.fake("bin/cmake", "exit 0");
         sandbox
     }
 
