@@ -2,7 +2,6 @@
 //!
 //! Read `plan.rs` first. `edits.rs` lists the edits of C++, `place.rs` makes them, and
 //! `build_file.rs` makes those of the build. `requirements.rs` checks the rest of the tree.
-//! The module uses only the standard library.
 
 mod applications;
 mod build_file;
