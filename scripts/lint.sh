@@ -80,6 +80,7 @@ lint_other_languages() {
   apt-cache show "$tidy" >/dev/null 2>&1 || tidy=clang-tidy
   need_tools "$tidy"
   [ -e /usr/include/openssl/evp.h ] || need_tools libssl-dev
+  [ -e /usr/include/sqlite3.h ] || need_tools libsqlite3-dev
   lint_python || failed=1
   local file scripts
   while read -r file; do

@@ -113,7 +113,7 @@ int listen_at(const std::string& address) {
   }
   local.sin_port = htons(port);
   const int listener = socket(AF_INET, SOCK_STREAM, 0), on = 1;
-  if (setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
+  if (listener < 0 || setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
       bind(listener, reinterpret_cast<sockaddr*>(&local), sizeof local) != 0 ||
       listen(listener, SOMAXCONN) != 0) {
     throw std::system_error(errno, std::generic_category(), "cannot listen at " + address);
