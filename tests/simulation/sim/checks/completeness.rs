@@ -199,8 +199,8 @@ pub(super) fn skip_logs_in_files(life: &mut Process) {
             })
     };
     let Some(start) = database.arrived.iter().rfind(is_covered).cloned() else { return };
-    for StreamStart { partition, last_slot, .. } in start.streams {
-        let partition = position(partition);
+    for stream in start.streams {
+        let (partition, last_slot) = (position(stream.partition), stream.required_slot());
         if last_slot.0 > life.account().slots(partition) {
             life.threads.intakes.account.continue_after(partition, last_slot.0);
             life.threads.applier.skip_through(partition, last_slot);

@@ -130,9 +130,10 @@ impl World {
         }
         if let Some(start) = &start {
             process.holdings.database.recovers(start, files);
-            // A host with its own files is given the logs from the start of the Raft log again.
+            // A host with its own files is given the logs from the start of the Raft log again,
+            // except one whose first fragments precede that.
             for stream in &start.streams {
-                let slot = stream.last_slot.min(files.slot(stream.partition));
+                let slot = stream.required_slot().min(files.slot(stream.partition));
                 process.continue_after(position(stream.partition), slot);
             }
         }
