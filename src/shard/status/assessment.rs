@@ -1,6 +1,8 @@
 //! The leader's [`Assessment`] in the words of the status, its JSON and its metrics.
 
 use crate::config::Topology;
+use crate::ids::ProcessId;
+use crate::replica::output::Status;
 use crate::shard::report::{self, VoterProblem};
 use crate::types::assessment::{Assessment, LinkEnd, MissingLink, Shortfall, Voter};
 use crate::types::cluster::{ClusterState, ClusterStatus};
@@ -98,20 +100,47 @@ pub fn sync_time(seconds: f64) -> String {
     format!("{:.1} ms", 1e3 * seconds)
 }
 
-/// Like [`explanation`], on the leader, which knows what the cluster waits for. A host cannot undo before the next
-/// epoch opens, and a restart would only cost it its database.
+/// Like [`explanation`], on the leader, which knows whether waiting can help.
 pub(super) fn explanation_in(
-    cluster: Option<&ClusterStatus>,
+    leader: &Status,
+    voter: ProcessId,
     name: &str,
     shortfall: Shortfall,
 ) -> String {
-    let cause = match cluster.map(|it| (it.state, other_awaited_shard(it))) {
-        _ if shortfall != Shortfall::Undoing => return explanation(name, shortfall),
-        Some((ClusterState::Halted, _)) => "is halted".to_owned(),
-        Some((ClusterState::Changing, Some(shard))) => format!("waits for shard {shard}"),
-        _ => return explanation(name, shortfall),
+    let specific = match shortfall {
+        Shortfall::Undoing => leader.cluster.as_ref().and_then(obstacle_to_undo).map(|cause| {
+            format!("The cluster {cause}, so {name} {shortfall} yet. Leave it running.")
+        }),
+        Shortfall::AwaitsReload | Shortfall::Database(DatabaseState::Missing) => {
+            obstacle_to_load(leader, voter).map(|remedy| format!("{name} {shortfall}. {remedy}."))
+        }
+        _ => None,
     };
-    format!("The cluster {cause}, so {name} {shortfall} yet. Leave it running.")
+    specific.unwrap_or_else(|| explanation(name, shortfall))
+}
+
+/// A host cannot undo before the next epoch opens, and a restart would only cost it its database.
+fn obstacle_to_undo(cluster: &ClusterStatus) -> Option<String> {
+    match (cluster.state, other_awaited_shard(cluster)) {
+        (ClusterState::Halted, _) => Some("is halted".to_owned()),
+        (ClusterState::Changing, Some(shard)) => Some(format!("waits for shard {shard}")),
+        _ => None,
+    }
+}
+
+/// A load needs a snapshot source, and a host that does not execute.
+fn obstacle_to_load(leader: &Status, voter: ProcessId) -> Option<&'static str> {
+    let executes = leader.leader == Some(voter) && leader.is_announced;
+    let is_alone = executes && leader.voters.len() == 1;
+    Some(match leader.snapshot.sources {
+        _ if is_alone && leader.is_recoverable == Some(true) => {
+            "No other voter can lead meanwhile, so restart it with its data directory"
+        }
+        0 => "No replica can provide a snapshot for it at present; see docs/recovery.md",
+        _ if is_alone => "No other voter can lead meanwhile, so add one",
+        _ if executes => "It can do so only after another voter that counts has taken over",
+        _ => return None,
+    })
 }
 
 /// For example, "Failure tolerance: 1 replica."
@@ -121,7 +150,7 @@ pub fn tolerance_sentence(tolerance: usize) -> String {
 
 pub(super) fn compose(
     assessment: &Assessment,
-    cluster: Option<&ClusterStatus>,
+    leader: &Status,
     topology: &Topology,
 ) -> report::Assessment {
     let voter = |voter: &Voter| {
@@ -132,7 +161,9 @@ pub(super) fn compose(
             counts: voter.shortfall.is_none(),
             drained: voter.is_drained,
             reason: voter.shortfall.map(problem).into(),
-            explanation: voter.shortfall.map(|shortfall| explanation_in(cluster, name, shortfall)),
+            explanation: voter
+                .shortfall
+                .map(|shortfall| explanation_in(leader, voter.process, name, shortfall)),
         }
     };
     report::Assessment {

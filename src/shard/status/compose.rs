@@ -23,7 +23,8 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         None if problems.is_empty() => Health::Healthy,
         None => Health::Degraded,
     };
-    let assessment = status.and_then(|status| status.assessment.as_ref());
+    let assessment = status
+        .and_then(|it| Some(assessment::compose(it.assessment.as_ref()?, it, sample.topology)));
     let cluster = status.and_then(|status| status.cluster.as_ref());
     let is_named_member =
         settings.shard_name.is_some() && status.is_some_and(|it| it.lineage.is_some());
@@ -38,7 +39,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         reason,
         health: health.into(),
         problems,
-        assessment: assessment.map(|it| assessment::compose(it, cluster, sample.topology)),
+        assessment,
         database: Completeness::of(sample.has_complete_database()).into(),
         replica: status.map(|status| replica(sample, status)),
         processes: sample.peers.iter().map(|view| peer(sample, view)).collect(),

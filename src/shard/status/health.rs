@@ -148,8 +148,7 @@ fn process(sample: &Sample<'_>, status: &Status, process: ProcessId) -> Option<S
     let name = sample.name(process);
     let mut voters = status.assessment.iter().flat_map(|assessment| &assessment.voters);
     if let Some(voter) = voters.find(|voter| voter.process == process && voter.is_configured) {
-        let cluster = status.cluster.as_ref();
-        return voter.shortfall.map(|shortfall| explanation_in(cluster, name, shortfall));
+        return voter.shortfall.map(|shortfall| explanation_in(status, process, name, shortfall));
     }
     match sample.peers.iter().find(|peer| peer.process == process) {
         Some(peer) if !peer.is_connected => Some(format!("{name} is not connected.")),

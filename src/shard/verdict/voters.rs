@@ -48,6 +48,7 @@ impl Voters {
                 answer.iter().flat_map(|it| &it.replica).any(|replica| replica.drained);
             entry.problem = exclusion(&entry.name, answer)
                 .or_else(|| super::load_problem((entry.name.clone(), answer.as_deref().ok()?)))
+                .or_else(|| stranded(&entry.name, answer))
                 .or_else(|| unlinked(&entry.name, answer, leader))
                 .or(entry.problem.take())
                 .or_else(|| objection(&entry.name, answer, leader));
@@ -178,6 +179,16 @@ fn exclusion(name: &str, answer: &Result<impl Answer, String>) -> Option<String>
     let role = answer.role()?;
     matches!(role, Role::Halted | Role::Replaced | Role::Removed | Role::Superseded)
         .then(|| format!("{name} has been {role}."))
+}
+
+/// The same for a replica without a database that needs the operator to get one.
+fn stranded(name: &str, answer: &Result<impl Answer, String>) -> Option<String> {
+    let answer = answer.as_ref().ok().filter(|it| it.database_state == DatabaseState::Missing)?;
+    let advice = printable(answer.snapshot.as_ref()?.advice.as_ref()?);
+    Some(format!(
+        "{name} {}, and needs an action: {advice}.",
+        Shortfall::Database(DatabaseState::Missing)
+    ))
 }
 
 /// The same for a new process that the leader refuses, or cannot reach.
