@@ -7,7 +7,7 @@ use crate::sim::plan::{Feature, Plan, Profile, Request};
 use crate::sim::run::{run, run_world, Outcome};
 use crate::sim::situations::Situation;
 use crate::sim::table::{Listed, Set};
-use crate::sim::trace::Detail;
+use crate::sim::trace::{Detail, Trace};
 use crate::sim::world::World;
 
 fn passed(outcome: Outcome) -> Outcome {
@@ -70,7 +70,7 @@ profiles! {
     every_voter_is_replaced: Replaced, 200..220, Load;
     the_files_change: Moving, 220..240, Election;
     hosts_save_and_load: Snapshots, 240..290, Save, Reload, Pause, FailedCallback, DamageFound;
-    hosts_keep_their_own_files: OwnFiles, 570..600, Compaction, Load;
+    hosts_keep_their_own_files: OwnFiles, 570..600, Compaction, Load, Import, BatchEnded;
     members_change: Members, 290..325, Addition, Move, Removal;
     only_some_replicas_have_a_disk: Mixed, 330..355, Compaction, Load;
     faults_stay_outside_a_working_core: Sick, 360..372, CoreTested;
@@ -136,9 +136,25 @@ fn a_seed_always_has_the_same_trace() {
         let [one, again, other] =
             [seed, seed, seed + 1].map(|it| run(Request::new(it, profile), Detail::Story));
         assert!(one.trace == again.trace && one.trace != other.trace, "{}", one.request.command());
+        assert_eq!(one.hash, again.hash, "the messages of {}", one.request.command());
         // A trace changes nothing.
         assert_eq!(run(one.request, Detail::Nothing).coverage, one.coverage);
     }
+}
+
+#[test]
+fn the_hash_covers_the_time_the_ends_and_the_bytes_of_each_message() {
+    let hash = |now, ends, bytes: &[u8]| {
+        let mut trace = Trace::new(Detail::Story);
+        trace.message(now, ends, bytes);
+        trace.message(9, [0, 1], b"last");
+        trace.hash()
+    };
+    for other in [hash(2, [0, 1], b"a"), hash(1, [0, 2], b"a"), hash(1, [0, 1], b"b")] {
+        assert_ne!(hash(1, [0, 1], b"a"), other);
+    }
+    let outcome = run(Request::new(0, Profile::Calm), Detail::Story);
+    assert_ne!(outcome.hash, twox_hash::XxHash3_64::oneshot(outcome.trace.as_bytes()));
 }
 
 /// A pair that no profile ever draws could only be run by hand.

@@ -252,14 +252,13 @@ fn run_many(options: &Options) -> Result<bool, String> {
     Ok(campaign.has_passed())
 }
 
-/// Writes a line for each seed. It changes if any event, delivery or fault differs, or occurs at
-/// another microsecond.
+/// Writes a line for each seed. It changes if any event, delivery, fault or message differs, or
+/// occurs at another microsecond.
 fn hash_traces(options: &Options, path: &str) -> Result<bool, String> {
     let line = |request: Request| {
         let outcome = run(request, Detail::Story);
-        let hash = twox_hash::XxHash3_64::oneshot(
-            format!("{}{:?}", outcome.trace, outcome.coverage).as_bytes(),
-        );
+        let counts = format!("{:?}", outcome.coverage);
+        let hash = twox_hash::XxHash3_64::oneshot_with_seed(outcome.hash, counts.as_bytes());
         format!("{} {} {hash:016x}\n", request.profile.name(), request.seed)
     };
     write(path, &options.requests().map(line).collect::<String>()).map(|()| true)

@@ -22,6 +22,8 @@ pub struct Outcome {
     pub violation: Option<Violation>,
     pub record: Record,
     pub trace: String,
+    /// Of the trace and of every message, unless the run had no trace.
+    pub hash: u64,
     pub coverage: Coverage,
     pub features: Set<Feature>,
     /// The faults that have struck.
@@ -69,6 +71,7 @@ pub fn run_world(mut world: World) -> Outcome {
         },
         violation,
         trace: world.cx.trace.text().to_owned(),
+        hash: world.cx.trace.hash(),
         features: world.cx.plan.features,
         faults: world.struck,
         awaited: world.awaited,
@@ -94,6 +97,7 @@ pub fn play(world: &mut World) -> Checked {
     if world.cx.plan.faults.has(Fault::OldMembers) && world.cx.is_audited {
         let has_struck = faults::old_members::strike(world)?;
         world.cx.exempt_if(!has_struck, Exemption::NoChangeOfMembers);
+        recovery::last_fault::check(world)?;
     }
     let is_exempt = world.cx.exemptions().iter().any(|it| it.row().skips_audit);
     ensure(world.cx.is_audited || is_exempt, "only an exemption skips the final audit", || {

@@ -100,6 +100,7 @@ pub(super) fn send_report(world: &mut World, id: LifeId, report: ShardReport) ->
         world.cx.count_if(is_planned, Count::PlannedSeal);
     }
     let bytes = ClusterMessage::Report(Box::new(report)).encode();
+    world.cx.trace.message(world.cx.schedule.now, [id, shard], &bytes);
     let Ok(ClusterMessage::Report(report)) = ClusterMessage::decode(bytes.into()) else {
         return Violation::new("every report decodes", format!("p{from}"));
     };
@@ -130,6 +131,7 @@ pub(super) fn send_heartbeat(
 ) -> Checked {
     let (from, own_shard) = (world.lives[id].machine, world.lives[id].shard as u16);
     let bytes = ClusterMessage::Heartbeat(heartbeat).encode();
+    world.cx.trace.message(world.cx.schedule.now, [id, shard], &bytes);
     let Ok(ClusterMessage::Heartbeat(heartbeat)) = ClusterMessage::decode(bytes.into()) else {
         return Violation::new("every heartbeat decodes", format!("p{from}"));
     };

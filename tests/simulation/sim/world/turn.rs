@@ -305,6 +305,7 @@ fn send(world: &mut World, id: LifeId, to: ProcessId, mut message: PeerMessage) 
     world.cx.minor(|| format!("-> p{} {}", to.0, describe(&message)));
     let frame = wire::encode(GroupId(0), &message);
     let bytes = Bytes::from(frame.joined());
+    world.cx.trace.message(world.cx.schedule.now, [id, to.0.into()], &bytes);
     messages::check(world, id, to, &message, &bytes)?;
     if !world.network.send(id, to, (bytes, frame.lane), &mut world.cx.schedule) {
         world.lives[id].replica.not_sent(to, &message);

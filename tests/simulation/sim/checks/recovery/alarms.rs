@@ -25,7 +25,7 @@ pub fn check(world: &mut World) -> Checked {
         .poll(LOST_CALLS_MS, |it| !it.cx.exempt_if(reports_lost_calls(it), Exemption::LostCalls))?;
     let began_us = world.now();
     world.await_within(ALARMS_END, ALARM_MS, |world| {
-        world.shards().try_for_each(|shard| has_no_false_alarm(world, shard))
+        world.shards().try_for_each(|shard| is_explained(world, shard))
     })?;
     world.cx.settled(Phase::Alarms, began_us);
     let has_alarm = world.shards().any(|shard| !status::is_zero(world, shard));
@@ -42,7 +42,8 @@ fn reports_lost_calls(world: &World) -> bool {
     })
 }
 
-fn has_no_false_alarm(world: &World, shard: usize) -> Result<(), String> {
+/// The status is 0, or blames only databases that need an operator.
+pub(super) fn is_explained(world: &World, shard: usize) -> Result<(), String> {
     if status::is_zero(world, shard) {
         return Ok(());
     }
@@ -50,14 +51,16 @@ fn has_no_false_alarm(world: &World, shard: usize) -> Result<(), String> {
         world.running(shard).filter(|it| needs_operator(world, it)).map(|it| it.me).collect();
     let assessment = world.leader(shard).and_then(|it| it.replica.status().assessment);
     // Those databases excuse no alarm about a link or another voter.
-    let is_explained = assessment.as_ref().is_some_and(|it| {
+    let blames_only_those = assessment.as_ref().is_some_and(|it| {
         let mut blamed = it.voters.iter().filter(|voter| voter.shortfall.is_some());
         it.missing_links.is_empty() && blamed.all(|voter| incomplete.contains(&voter.process))
     });
-    if is_explained && !incomplete.is_empty() {
+    // Only an operator can end such an alarm, so the status must not advise waiting.
+    let advice = status::problem(world, shard);
+    if blames_only_those && !incomplete.is_empty() && !advice.contains("Wait until") {
         return Ok(());
     }
-    Err(format!("shard {shard}: {}; {}", status::problem(world, shard), world.summary()))
+    Err(format!("shard {shard}: {advice}; {}", world.summary()))
 }
 
 /// `ledger.rs` has already waited for every database that can recover by itself.

@@ -5,12 +5,14 @@
 //! - `compaction.rs`: the ledgers then compact their Raft logs
 //! - `alarms.rs`: the status then returns to 0
 //! - `shutdown.rs`: the ledgers are then shut down under load
+//! - `last_fault.rs`: the same after a fault that follows the audit
 //! - `cleanup.rs`: the end of a run that has lost more than it tolerates
 
 pub mod alarms;
 pub mod bank;
 pub mod cleanup;
 mod compaction;
+pub mod last_fault;
 pub mod ledger;
 mod shutdown;
 
