@@ -28,4 +28,4 @@ mod tests;
 
 pub(super) use coordinator::{Action, Cluster, View};
 pub(super) use links::ShardLinks;
-pub(super) use relocation::{Move, Reach, Relocation};
+pub(super) use relocation::{Move, OtherShard, Reach, Relocation, Successor};

@@ -29,6 +29,25 @@ pub struct Move {
     pub shard: u16,
 }
 
+/// Another voter, as its leader sees it.
+#[derive(Clone, Copy, Debug)]
+pub struct Successor<'a> {
+    pub reach: Reach<'a>,
+    /// It counts, reaches a quorum, and could be given leadership now.
+    pub is_able: bool,
+    /// It is drained, or is being removed.
+    pub is_leaving: bool,
+}
+
+/// How this leader fares with another shard.
+#[derive(Clone, Copy, Debug)]
+pub struct OtherShard {
+    /// Its reports show that it runs the same epoch.
+    pub is_running: bool,
+    /// The host's calls to its leader keep failing.
+    pub calls_fail: bool,
+}
+
 #[derive(Debug, Default)]
 pub struct Relocation {
     /// The shards that have a leader to which this voter has no link, and since when.
@@ -49,9 +68,27 @@ impl Relocation {
         self.cut_off.values().any(|&since| now.millis_since(since) >= FIRST_MS)
     }
 
-    /// The transfer that a leader of shard `own_shard` should make to one of the `candidates`.
+    /// The transfer that a leader with this shard and these links should make.
+    pub fn due_move(
+        &self,
+        own: (u16, &LinkReport),
+        mut successors: Vec<Successor>,
+        other: impl Fn(u16) -> OtherShard,
+        (led_ms, now): (u64, Time),
+    ) -> Option<Move> {
+        successors.retain(|it| it.is_able);
+        successors.sort_by_key(|it| it.is_leaving);
+        let candidates: Vec<Reach> = successors.iter().map(|it| it.reach).collect();
+        // If only calls fail, the shards still serve, so a move that is no better is not tried.
+        let mut shards = own.1.shards.iter();
+        let serves =
+            shards.all(|it| it.leader == LeaderLink::Working || other(it.shard).calls_fail);
+        let works = |shard| other(shard).is_running && !other(shard).calls_fail;
+        self.choose(own, &candidates, works, (if serves { 0 } else { led_ms }, now))
+    }
+
     /// `still_reports` tells whether a shard serves together with this leader nevertheless.
-    pub fn choose(
+    fn choose(
         &self,
         (own_shard, own): (u16, &LinkReport),
         candidates: &[Reach],
@@ -112,6 +149,38 @@ mod tests {
             relocation.observe(own, &others, now);
             relocation.choose((own_shard, own), &others, |_| false, (u64::MAX, now)).is_some()
         })
+    }
+
+    /// The move of a leader that has been cut off from shard 1 for a minute.
+    fn due_move(successors: &[(u16, &LinkReport, bool, bool)], other: OtherShard) -> Option<u16> {
+        let (mut relocation, own) = (Relocation::default(), links(LeaderLink::Missing, Some(1)));
+        relocation.observe(&own, &[], Time(0));
+        let successor = |&(id, links, is_able, is_leaving)| Successor {
+            reach: (ProcessId(id), links),
+            is_able,
+            is_leaving,
+        };
+        let (successors, now) =
+            (successors.iter().map(successor).collect(), Time(0).plus_millis(60_000));
+        relocation.due_move((0, &own), successors, |_| other, (60_000, now)).map(|it| it.to.0)
+    }
+
+    #[test]
+    fn a_successor_must_be_able_and_should_stay() {
+        let (whole, down) =
+            (&LinkReport::default(), OtherShard { is_running: false, calls_fail: false });
+        assert_eq!(due_move(&[(1, whole, false, false)], down), None);
+        assert_eq!(due_move(&[(1, whole, false, false), (2, whole, true, true)], down), Some(2));
+        assert_eq!(due_move(&[(1, whole, true, true), (2, whole, true, false)], down), Some(2));
+    }
+
+    #[test]
+    fn shards_that_serve_move_only_for_failing_calls_and_a_better_link() {
+        let (whole, cut) = (&LinkReport::default(), &links(LeaderLink::Missing, Some(1)));
+        let running = |calls_fail| OtherShard { is_running: true, calls_fail };
+        assert_eq!(due_move(&[(1, whole, true, false)], running(false)), None);
+        assert_eq!(due_move(&[(1, whole, true, false)], running(true)), Some(1));
+        assert_eq!(due_move(&[(1, cut, true, false)], running(true)), None);
     }
 
     #[test]

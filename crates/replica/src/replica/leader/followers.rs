@@ -453,7 +453,7 @@ impl Followers<'_> {
             },
             is_drained: peer.is_drained()
                 || report.is_drained
-                || self.leading.drain_grants.iter().any(|&(it, _)| it == process),
+                || self.leading.drain_grants.covers(process),
             health,
             ..own
         }

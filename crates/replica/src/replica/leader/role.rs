@@ -14,7 +14,7 @@ use crate::replica::snapshot::Sources;
 use crate::replica::timing::delivery_lag::Sample;
 use crate::replica::timing::follower_progress::Observation;
 use crate::replica::timing::marks::Marks;
-use crate::replica::transfer::Resignation;
+use crate::replica::transfer::{Grants, Resignation};
 
 use super::absence::AbsentMembers;
 use super::pacing::Pacing;
@@ -44,8 +44,7 @@ pub struct Leading {
     pub pacing: Pacing,
     pub resignation: Resignation,
     pub confirmation: Confirmation,
-    /// The requests for a drain that it has granted, until the follower reports that it is drained.
-    pub drain_grants: Vec<(ProcessId, u64)>,
+    pub drain_grants: Grants,
 }
 
 impl Leading {
@@ -70,7 +69,7 @@ impl Leading {
             pacing: Pacing::default(),
             resignation: Resignation::default(),
             confirmation: Confirmation::new(first_index),
-            drain_grants: Vec::new(),
+            drain_grants: Grants::default(),
         }
     }
 

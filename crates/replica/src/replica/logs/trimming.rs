@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use crate::ids::{Level, LogIndex, ProcessId, RunId};
+use crate::replica::config::Limits;
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::membership::View;
 use crate::replica::node::Node;
@@ -31,11 +32,22 @@ impl Unneeded {
     }
 
     /// Each index up to which entries may be dropped, with the size that the log keeps anyway.
-    pub fn steps(self, view: &View) -> [(LogIndex, usize); 2] {
-        let limits = &view.config.limits;
+    pub fn steps(self, own: OwnNeeds, limits: &Limits) -> [(LogIndex, usize); 2] {
+        let delivered = own.delivered_everywhere.min(own.delivered);
+        let limit = own.kept_after.map_or(delivered, |index| index.min(delivered));
         let share = (limits.log_memory_bytes / UNLIKELY_SHARE).max(limits.log_tail_bytes);
-        [(self.by_anyone, limits.log_tail_bytes), (self.by_expected, share)]
+        [(self.by_anyone.min(limit), limits.log_tail_bytes), (self.by_expected.min(limit), share)]
     }
+}
+
+/// What keeps entries in memory even if every member has stored them.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnNeeds {
+    /// What the leader allows all members to drop.
+    pub delivered_everywhere: LogIndex,
+    pub delivered: LogIndex,
+    /// A save, a load or a stored snapshot needs the entries after this one.
+    pub kept_after: Option<LogIndex>,
 }
 
 /// What a replica remembers about peers that may be away when it decides.
@@ -117,5 +129,42 @@ impl Trimmer {
             }
         }
         unneeded
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn steps(
+        everywhere: u64,
+        delivered: u64,
+        kept_after: Option<u64>,
+        memory: usize,
+    ) -> [(u64, usize); 2] {
+        let unneeded = Unneeded { by_anyone: LogIndex(30), by_expected: LogIndex(60) };
+        let own = OwnNeeds {
+            delivered_everywhere: LogIndex(everywhere),
+            delivered: LogIndex(delivered),
+            kept_after: kept_after.map(LogIndex),
+        };
+        let limits = Limits { log_memory_bytes: memory, log_tail_bytes: 10, ..Limits::default() };
+        unneeded.steps(own, &limits).map(|(index, bytes)| (index.0, bytes))
+    }
+
+    #[test]
+    fn a_member_that_is_unlikely_to_return_keeps_only_a_share_of_the_memory() {
+        assert_eq!(steps(99, 99, None, 800), [(30, 10), (60, 100)]);
+        assert_eq!(steps(99, 99, None, 16), [(30, 10), (60, 10)]);
+    }
+
+    #[test]
+    fn entries_stay_until_they_are_delivered_and_no_snapshot_needs_them() {
+        for limited in
+            [steps(40, 99, None, 800), steps(99, 40, None, 800), steps(99, 99, Some(40), 800)]
+        {
+            assert_eq!(limited, [(30, 10), (40, 100)]);
+        }
+        assert_eq!(steps(99, 99, Some(20), 800), [(20, 10), (20, 100)]);
     }
 }

@@ -82,7 +82,7 @@ pub struct Admission {
 impl Admission {
     /// Whether the level of log starts can no longer wait for a configured process that is not a
     /// member. That one may run the first release, which can join only until the first compaction.
-    pub fn is_level_due(leader: &Leader, will_compact_disk: bool) -> bool {
+    pub fn needs_log_starts(leader: &Leader, will_compact_disk: bool) -> bool {
         let log = leader.node.log();
         let is_half_full = log.bytes() >= leader.view.config.limits.log_memory_bytes / 2;
         // A member without a disk may lead next, with only what this leader has in memory.
@@ -96,8 +96,7 @@ impl Admission {
             }
             false => is_half_full,
         };
-        let is_needed = !log.reaches_back_to_the_start() || compacts_soon;
-        is_needed && leader.view.can_raise_the_level(leader.node)
+        !log.reaches_back_to_the_start() || compacts_soon
     }
 
     /// A process that cannot be admitted until the level rises. Its own log cannot say why.
@@ -351,12 +350,11 @@ mod tests {
     }
 
     #[test]
-    fn the_level_is_raised_only_if_every_member_supports_it() {
+    fn log_starts_are_needed_once_the_log_in_memory_is_half_full() {
         let mut world = World::new(0);
         let node = world.node(lineage(7, 2));
+        assert!(!Admission::needs_log_starts(&leader(&world, &node), false));
         world.config.limits.log_memory_bytes = 0;
-        assert!(!Admission::is_level_due(&leader(&world, &node), false), "process 1 is unknown");
-        world.connect(1, standing(None));
-        assert!(Admission::is_level_due(&leader(&world, &node), false));
+        assert!(Admission::needs_log_starts(&leader(&world, &node), false));
     }
 }

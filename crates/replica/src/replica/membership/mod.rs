@@ -46,4 +46,4 @@ pub(super) mod table_choice;
 mod view;
 
 pub(super) use registry::Exclusion;
-pub(super) use view::{Acquaintance, Leader, View};
+pub(super) use view::{member_processes, Acquaintance, Leader, View};

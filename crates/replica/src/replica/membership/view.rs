@@ -16,7 +16,7 @@ use super::registry::{Exclusion, Registry};
 use crate::types::snapshot::TimestampLimits;
 use crate::types::status::TimestampLimit;
 
-pub(super) fn member_processes(node: &Node) -> Vec<ProcessId> {
+pub fn member_processes(node: &Node) -> Vec<ProcessId> {
     let conf = node.log().conf_state();
     node.members().processes(&[&conf.voters[..], &conf.voters_outgoing, &conf.learners].concat())
 }

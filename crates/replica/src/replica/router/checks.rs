@@ -5,6 +5,7 @@ use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::control::Control;
 use crate::replica::digest::{self, Action, Checks, Local, View};
 use crate::replica::host::{DatabaseChange, Participation};
+use crate::replica::levels::Use;
 use crate::replica::logs::dispatcher::Pass;
 use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
@@ -154,8 +155,7 @@ impl Replica {
                 }
             }
             Action::ProposeCheck(number) => {
-                let may_raise = !self.records_origins() && self.all_support(Level::ORIGINS);
-                let raise = may_raise.then_some(Control::Level(Level::ORIGINS));
+                let raise = self.level_entry(Use::Check);
                 let controls: Vec<_> = raise.into_iter().chain([Control::Check(number)]).collect();
                 self.propose_for_check(&controls);
             }

@@ -2,6 +2,7 @@
 
 use super::Replica;
 use crate::ids::ProcessId;
+use crate::replica::leader::Followers;
 use crate::replica::membership::peers::Peer;
 use crate::replica::output::Severity;
 use crate::types::members::Verdict;
@@ -78,16 +79,16 @@ impl Replica {
         };
         let requests: Vec<(ProcessId, u64)> = self.peers.connected().filter_map(request).collect();
         let Some(leading) = &mut self.leading else { return };
-        leading.drain_grants.retain(|grant| requests.contains(grant));
-        for request in requests {
-            let is_due = self.followers().is_some_and(|it| {
-                !it.leading.drain_grants.contains(&request)
-                    && it.assessment().can_stop(&[request.0]).is_ok()
-            });
-            if let Some(leading) = self.leading.as_mut().filter(|_| is_due) {
-                leading.drain_grants.push(request);
-                self.announce_observations();
-            }
+        leading.drain_grants.keep(&requests);
+        if requests.is_empty() {
+            return;
+        }
+        let due = |it: Followers| it.leading.drain_grants.due(&requests, || it.assessment());
+        while let Some((request, leading)) =
+            self.followers().and_then(due).zip(self.leading.as_mut())
+        {
+            leading.drain_grants.add(request);
+            self.announce_observations();
         }
     }
 }

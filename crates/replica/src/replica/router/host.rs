@@ -7,6 +7,7 @@ use crate::replica::control::Control;
 use crate::replica::host::{
     Action, Claims, Host, Impediments, Overflow, OwnTerm, Retirement, Stop, View,
 };
+use crate::replica::levels::Use;
 use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
 use crate::replica::membership::host_format;
@@ -221,8 +222,8 @@ impl Replica {
         }
         // A takeover raises the level itself. Any other host could be saved before the next tick.
         if !self.host.uses_watermark() {
-            self.raise_first_level();
-            self.raise_level_for_scans();
+            self.raise_level(Use::EarlyLogStarts);
+            self.raise_level(Use::LiveScans);
         }
         let is_shutting_down = self.incarnation.is_shutting_down;
         if let Some(is_throttled) = self.host.throttle(&self.dispatcher, is_shutting_down) {

@@ -2,12 +2,12 @@
 
 use super::Replica;
 use crate::ids::ProcessId;
-use crate::replica::cluster::{Move, Reach};
+use crate::replica::cluster::{Move, OtherShard, Reach, Successor};
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::output::Severity;
 use crate::replica::timing::link_monitor::PROGRESS_BYTES;
 use crate::types::cluster::{Heartbeat, ShardReport};
-use crate::types::message::{LeaderLink, LinkReport};
+use crate::types::message::LinkReport;
 
 impl Replica {
     /// After [`Replica::peer_down`]: the link carried heartbeats, but no entries or snapshots to `peer`.
@@ -82,7 +82,7 @@ impl Replica {
         }
     }
 
-    fn due_move(&self, others: &[Reach]) -> Option<Move> {
+    fn due_move<'a>(&self, others: &[Reach<'a>]) -> Option<Move> {
         let (followers, cluster, now) = (self.followers()?, self.cluster.as_deref()?, self.now());
         let (assessment, lineage) = (followers.assessment(), self.lineage_id()?);
         let can_take_over = |&(process, links): &Reach| {
@@ -94,23 +94,20 @@ impl Replica {
                 && self.reaches_quorum(links, assessment.quorum)
                 && self.peers.get(process).is_some_and(is_able)
         };
-        let mut candidates: Vec<Reach> = others.iter().copied().filter(can_take_over).collect();
-        candidates.sort_by_key(|&(it, _)| self.is_drained(it) || self.registry.is_leaving(it));
-        let calls_fail = |shard| {
+        let successor = |reach: &Reach<'a>| Successor {
+            reach: *reach,
+            is_able: can_take_over(reach),
+            is_leaving: self.is_drained(reach.0) || self.registry.is_leaving(reach.0),
+        };
+        let other = |shard| {
             let is_broken =
                 |it: &ShardReport| self.shard_links.calls().is_broken(shard, &it.leader.name);
-            cluster.fresh_report(shard, now).is_some_and(is_broken)
+            let calls_fail = cluster.fresh_report(shard, now).is_some_and(is_broken);
+            OtherShard { is_running: cluster.runs_with(shard, now), calls_fail }
         };
-        // If only calls fail, the shards still serve, so a move that is no better is not tried.
-        let serves = self
-            .link_report
-            .shards
-            .iter()
-            .all(|it| it.leader == LeaderLink::Working || calls_fail(it.shard));
-        let led_ms = if serves { 0 } else { followers.leading.led_ms(now) };
-        let works = |shard| cluster.runs_with(shard, now) && !calls_fail(shard);
-        let own = (cluster.place().shard, &self.link_report);
-        self.relocation.choose(own, &candidates, works, (led_ms, now))
+        let (own, led_ms) =
+            ((cluster.place().shard, &self.link_report), followers.leading.led_ms(now));
+        self.relocation.due_move(own, others.iter().map(successor).collect(), other, (led_ms, now))
     }
 
     fn reaches_quorum(&self, links: &LinkReport, quorum: usize) -> bool {

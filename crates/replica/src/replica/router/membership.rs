@@ -7,6 +7,7 @@ use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::bootstrap::Bootstrap;
 use crate::replica::control::Control;
 use crate::replica::leader::Lag;
+use crate::replica::levels::Use;
 use crate::replica::membership::admission::{self, Admission, Change};
 use crate::replica::membership::contacts::Contacts;
 use crate::replica::membership::listing::{self, Listing};
@@ -277,7 +278,7 @@ impl Replica {
 
     // The leader's changes to the Raft configuration.
 
-    fn as_leader(&self) -> Option<(Leader<'_>, &Admission)> {
+    pub(super) fn as_leader(&self) -> Option<(Leader<'_>, &Admission)> {
         let (node, leading) = (self.node()?, self.leading.as_ref()?);
         let leader = Leader { view: self.view(), node, recent_end: leading.recent_end() };
         Some((leader, &leading.admission))
@@ -308,7 +309,8 @@ impl Replica {
         for (process, welcome) in welcomes.unwrap_or_default() {
             self.send_at_most_every(WELCOME_REPEAT_MS, process, welcome);
         }
-        self.raise_level_for_log_starts();
+        self.raise_level(Use::LogStarts);
+        self.explain_held_back_admission();
         self.offer_log_starts();
         self.pace_for_learner();
         let table = self.leader_view_for_work().and_then(|view| self.registry.due_table(&view));
@@ -346,11 +348,7 @@ impl Replica {
         }
     }
 
-    fn raise_level_for_log_starts(&mut self) {
-        let is_due = |(leader, _)| Admission::is_level_due(&leader, self.will_compact());
-        if self.as_leader().is_some_and(is_due) {
-            self.propose_once(Control::Level(Level::LOG_STARTS));
-        }
+    fn explain_held_back_admission(&mut self) {
         if let Some(process) =
             self.as_leader().and_then(|(leader, _)| Admission::held_back(&leader))
         {

@@ -6,6 +6,7 @@ use crate::replica::host::Impediment;
 use crate::replica::logs::history::{self, Retained};
 use crate::replica::logs::memory::Usage;
 use crate::replica::logs::retention::Rule;
+use crate::replica::logs::trimming::OwnNeeds;
 use crate::replica::output::Severity;
 
 impl Replica {
@@ -150,10 +151,12 @@ impl Replica {
         } else {
             return None;
         };
-        let delivered = self.retention.droppable().min(self.dispatcher.held_index());
-        let limit = kept_after.map_or(delivered, |index| index.min(delivered));
+        let own = OwnNeeds {
+            delivered_everywhere: self.retention.droppable(),
+            delivered: self.dispatcher.held_index(),
+            kept_after,
+        };
         let leaders_advert = self.leader_process().and_then(|it| policy.sources.get(it));
-        let steps = self.trimmer.unneeded(node, leaders_advert, &view)?.steps(&view);
-        Some(steps.map(|(through, target)| (through.min(limit), target)))
+        Some(self.trimmer.unneeded(node, leaders_advert, &view)?.steps(own, &self.config.limits))
     }
 }

@@ -4,6 +4,7 @@
 //! - `inputs.rs`: time, links, messages and submissions
 //! - `turn.rs`: [`Replica::advance`], which runs raft-rs and applies the committed entries
 //! - `control.rs`: proposes and applies the control entries
+//! - `levels.rs`: what the leader needs a level for
 //! - `memory.rs`: which entries leave memory, and when
 //! - `pressure.rs`: the pace of the proposals, and what the intakes may accept
 //! - `leadership.rs`: elections, leadership transfer and changes of role
@@ -22,6 +23,21 @@
 //! - `replay.rs`: how long a replay would take, for the snapshots that shorten it
 //! - `entries.rs`: serves the entries that a peer needs after its snapshot
 //! - `checks.rs`: digests, and their comparison between replicas
+//!
+//! # The cycle
+//!
+//! Actions are carried out at once, so the methods for the host and for snapshots call each other:
+//!
+//! ```text
+//! with_snapshots --> poll_pause, observe_role, drop_database --> with_host --> poll_snapshots
+//!     ^   ^                                         |                                |
+//!     |   '------------- database_dropped <---------'                                |
+//!     '------------------------------------------------------------------------------'
+//! ```
+//!
+//! Each way back follows a change of state that cannot repeat within the call: the database is dropped,
+//! this member is elected, or a pause begins or completes. `with_snapshots` asserts the depth. State
+//! that was read before one of these methods may be outdated after it, so each step builds a new view.
 
 mod checks;
 mod cluster;
@@ -35,6 +51,7 @@ mod histories;
 mod host;
 mod inputs;
 mod leadership;
+mod levels;
 mod lineage;
 mod links;
 mod membership;
@@ -183,6 +200,8 @@ pub struct Replica {
     barriers: Barriers,
 
     snapshots: Snapshots,
+    /// The calls of `with_snapshots` that are in progress.
+    snapshot_calls: u8,
     compactor: Compactor,
     checks: Checks,
 
@@ -247,6 +266,7 @@ impl Replica {
             trimmer: Trimmer::default(),
             barriers: Barriers::default(),
             snapshots: Snapshots::new(&config.timing, &config.limits, is_alone),
+            snapshot_calls: 0,
             compactor: Compactor::new(&config),
             checks: Checks::new(config.timing.check_interval_ms),
             waits: WaitLog::default(),
@@ -486,7 +506,7 @@ impl Replica {
         let node = self.node().filter(|_| self.shares_observations())?;
         // Until the new seat is on disk, the standing still names the former lineage.
         self.identity.taken().filter(|(lineage, _)| lineage.id == node.lineage().id)?;
-        let grants = self.leading.iter().flat_map(|it| &it.drain_grants);
+        let grants = self.leading.iter().flat_map(|it| it.drain_grants.numbers());
         Some(Observations {
             term: node.term(),
             history: self.histories.table(node),
@@ -495,7 +515,7 @@ impl Replica {
             links: self.link_report.clone(),
             is_drained: self.drain.is_drained(),
             drain_request: self.drain.request(),
-            drain_grants: grants.map(|&(_, number)| number).collect(),
+            drain_grants: grants.collect(),
         })
     }
 

@@ -4,6 +4,7 @@ use super::Replica;
 use crate::replica::config::majority_of;
 use crate::replica::membership::peers::Peer;
 use crate::replica::node::Node;
+use crate::replica::status::{self, Evidence};
 use crate::replica::timing::own_progress::Position;
 use crate::types::assessment::{Assessment, Replication, Shortfall, VoterFacts};
 
@@ -67,31 +68,29 @@ impl Replica {
             .then(|| Some(self.followers()?.assessment()))?
     }
 
-    /// Why this replica does not count. A voter takes its leader's word for it. Without that, and as
-    /// a learner, it applies the leader's tests to its own observations.
+    /// Why this replica does not count.
     pub(super) fn own_shortfall(&self) -> Option<Shortfall> {
+        status::own_shortfall(self.config.me, self.evidence())
+    }
+
+    fn evidence(&self) -> Evidence {
         let (me, view) = (self.config.me, self.view());
         let Some(node) = self.node().filter(|_| !self.is_excluded()) else {
-            return Some(Shortfall::NotVoting);
+            return Evidence::NoSeat;
         };
         if let Some(followers) = self.followers() {
-            let own = followers.assessment().voters.into_iter().find(|it| it.process == me);
             let is_replaying = !self.host.is_announced()
                 && self.dispatcher.processed_index() < followers.leading.first_index();
-            return own?.shortfall.or(is_replaying.then_some(Shortfall::Replaying));
+            return Evidence::Leader { assessment: followers.assessment(), is_replaying };
         }
         let (heard, impediment) =
             (self.leader_peer().and_then(|it| it.heard), self.impediments().shortfall());
         let is_connected = heard.is_some_and(|at| view.ms_since(at) < view.election_ms);
         if let Some(judgement) = self.leader_peer().and_then(|it| it.report?.judgement) {
-            return if is_connected {
-                judgement.err().or(impediment)
-            } else {
-                Some(Shortfall::NotConnected)
-            };
+            return Evidence::Judged { judgement, is_connected, impediment };
         }
         let (progress, health) = (self.own_progress.progress(), self.health());
-        let facts = VoterFacts {
+        Evidence::Observed(VoterFacts {
             process: me,
             is_configured: true,
             is_connected,
@@ -110,8 +109,7 @@ impl Replica {
                 && self.leader_process().and_then(|it| view.has_watermark(it)) == Some(true),
             cannot_save: self.is_failing_to_save() && self.has_too_few_sources(),
             health,
-        };
-        facts.shortfall()
+        })
     }
 
     fn is_failing_to_save(&self) -> bool {

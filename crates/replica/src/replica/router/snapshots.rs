@@ -8,6 +8,7 @@ use crate::replica::config::majority_of;
 use crate::replica::control::Control;
 use crate::replica::disk::Purpose;
 use crate::replica::host::Host;
+use crate::replica::levels::Use;
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
@@ -22,6 +23,9 @@ use crate::types::snapshot::{
     DatabaseState, Epoch, Provenance, RefusalKind, SaveAbility, SnapshotEvent, SnapshotId,
     SnapshotMessage,
 };
+
+/// The first call, and one for each of the changes that `mod.rs` lists.
+const NESTED_CALLS_MAX: u8 = 4;
 
 impl Replica {
     // The inputs from the runtime.
@@ -274,6 +278,8 @@ impl Replica {
         &mut self,
         input: impl FnOnce(&mut Snapshots, &mut Host, &View) -> T,
     ) -> T {
+        self.snapshot_calls += 1;
+        debug_assert!(self.snapshot_calls <= NESTED_CALLS_MAX, "the router's cycle does not end");
         let (view, had_database) = (self.snapshot_view(), self.has_database());
         let result = input(&mut self.snapshots, &mut self.host, &view);
         self.run_snapshot_actions();
@@ -292,6 +298,7 @@ impl Replica {
             self.announce_standing();
             self.observe_role();
         }
+        self.snapshot_calls -= 1;
         result
     }
 
@@ -394,11 +401,8 @@ impl Replica {
             Default::default()
         };
         self.dispatcher.allow_retry();
-        let may_raise = self.host.has_snapshots()
-            && self.leads_below(Level::EPOCHS)
-            && self.all_support(Level::EPOCHS);
-        self.snapshots.set_may_raise_level(may_raise);
-        self.raise_levels();
+        self.snapshots.set_level_entry(self.level_entry(Use::SpeculativeSave));
+        self.tick_levels();
         let stalled = self.followers().map(|followers| {
             let laggards = followers.lacking(self.dispatcher.head().applied());
             let is_stalled =
@@ -604,15 +608,12 @@ impl Replica {
         };
         let laggards = self.followers().map(|it| it.lacking(furthest)).unwrap_or_default();
         let can_rebuild = self.host.has_snapshots() && policy.source_count(&view) > 0;
-        let (awaited, dropped): (Vec<Laggard>, Vec<Laggard>) =
-            laggards.into_iter().partition(|it| self.compactor.waits_for(it, can_rebuild));
-        let limit = awaited.iter().map(|it| it.matched).fold(furthest, Ord::min);
-        let target = self.compactor.target(policy, view.entries_after, |index| index <= limit);
+        let retention = self.compactor.retention(furthest, laggards, can_rebuild);
+        let target =
+            self.compactor.target(policy, view.entries_after, |index| index <= retention.limit);
         // The snapshot is deleted once this compaction is durable.
         let must_sync = self.compactor.uncompacted_adoption(policy, view.entries_after).is_some();
-        if let Some(Laggard { process, .. }) =
-            awaited.iter().find(|it| self.compactor.is_far_behind(it.matched))
-        {
+        if let Some(process) = retention.burden {
             let text = format!(
                 "the log on disk is kept for {process}, which is far behind, until the disk is \
                  nearly full; check its callbacks, disk and network, or stop it"
@@ -622,9 +623,7 @@ impl Replica {
         let Some(index) = target else { return };
         self.histories.before_compaction();
         self.store_history();
-        for Laggard { process, .. } in
-            dropped.iter().filter(|it| (view.entries_after..index).contains(&it.matched))
-        {
+        for process in retention.outrun(view.entries_after, index) {
             let text = format!(
                 "no longer keeping the log on disk for {process}, which does not keep up; it will \
                  need a snapshot. Check its callbacks, disk and network"

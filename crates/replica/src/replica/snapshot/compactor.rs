@@ -8,7 +8,7 @@
 //! For a host with its own files, a snapshot is a temporary copy that sets neither the distance nor
 //! the limit. An adoption brings the compaction forward, because a restart needs that copy until then.
 
-use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot, Term};
+use crate::ids::{Level, LogIndex, PartitionId, Slot, Term};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::disk::Slack;
 use crate::replica::log_start::{LogStart, StreamStart};
@@ -18,6 +18,7 @@ use crate::replica::output::Write;
 use super::compaction::Compaction;
 use super::context::View;
 use super::host_files::HostFiles;
+use super::laggards::{Circumstances, Laggard, Retention};
 use super::pacing::WHOLE_INTERVAL;
 use super::policy::Policy;
 
@@ -26,15 +27,6 @@ const CHECKPOINTS_FOR_STOPPED: usize = 3;
 
 /// The log spans up to three distances between checkpoints, so this many leave one to spare.
 const DISTANCES_PER_DISK: u64 = 4;
-
-/// A follower that lacks entries which compaction would remove.
-#[derive(Clone, Copy, Debug)]
-pub struct Laggard {
-    pub process: ProcessId,
-    pub matched: LogIndex,
-    /// It has acknowledged nothing for `raft.slow_member_ms`.
-    pub has_stopped: bool,
-}
 
 pub struct Compactor {
     checkpoints: Compaction,
@@ -332,10 +324,17 @@ impl Compactor {
         early.or_else(|| self.checkpoints.target(entries_after, is_unneeded))
     }
 
-    /// Whether the leader keeps the log for this follower. `can_rebuild`: a snapshot source exists.
-    pub fn waits_for(&self, laggard: &Laggard, can_rebuild: bool) -> bool {
-        !(self.is_nearly_full()
-            || laggard.has_stopped && can_rebuild && self.is_far_behind(laggard.matched))
+    /// How much of the log up to `furthest` a leader removes. `can_rebuild`: a snapshot source exists.
+    pub fn retention(
+        &self,
+        furthest: LogIndex,
+        laggards: Vec<Laggard>,
+        can_rebuild: bool,
+    ) -> Retention {
+        let is_far_behind = |index| self.is_far_behind(index);
+        let circumstances =
+            Circumstances { is_nearly_full: self.is_nearly_full(), can_rebuild, is_far_behind };
+        Retention::decide(furthest, laggards, circumstances)
     }
 
     /// The writers will soon have to wait, so the log is kept for nobody.

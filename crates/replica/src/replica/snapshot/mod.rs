@@ -19,7 +19,7 @@
 //! - `loader.rs`: the load, and the replay after it
 //! - `backfill.rs`: stores the entries between the snapshot and a Raft log that starts later
 //! - `compactor.rs`: compacts the log on disk, up to a checkpoint (`compaction.rs`) that a snapshot
-//!   or the host's own files (`host_files.rs`) cover
+//!   or the host's own files (`host_files.rs`) cover. `laggards.rs` says which followers it waits for
 //! - `adoption.rs`, `request.rs`: the operator's commands and force-new-cluster
 //! - `candidate.rs`: keeps a snapshot for as long as an entry may adopt it
 //! - `status.rs`: what the operator sees
@@ -52,6 +52,7 @@ mod context;
 mod coordinator;
 mod doubt;
 mod host_files;
+mod laggards;
 mod loader;
 mod pacing;
 mod policy;
@@ -69,9 +70,10 @@ mod tests;
 mod transfer;
 
 pub(super) use candidate::EarlierReleases;
-pub(super) use compactor::{Compactor, Laggard};
+pub(super) use compactor::Compactor;
 pub(super) use context::{Action, CheckView, ReplayView, View};
 pub(super) use coordinator::Snapshots;
+pub(super) use laggards::Laggard;
 pub(super) use policy::Policy;
 pub(super) use restart::Restart;
 pub(super) use sources::{partners, serves_snapshot, Sources};

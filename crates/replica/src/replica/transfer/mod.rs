@@ -30,7 +30,7 @@ mod tests;
 
 pub(super) use context::{Action, Target, View};
 pub(super) use coordinator::{Resignation, Transfer};
-pub(super) use drain::Drain;
+pub(super) use drain::{Drain, Grants};
 pub(super) use followers::{followers, outrun_peers};
 pub(super) use requests::{Applied, TransferRequests};
 pub(super) use setbacks::Setbacks;

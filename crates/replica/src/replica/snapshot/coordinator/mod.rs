@@ -7,6 +7,7 @@ use raft::eraftpb::Entry;
 
 use crate::ids::{Level, LogIndex, ProcessId, Time};
 use crate::replica::config::{Limits, Timing};
+use crate::replica::control::Control;
 use crate::replica::host::{DatabaseChange, Host};
 use crate::replica::lineage::Lineage;
 use crate::replica::log_start::LogStart;
@@ -67,7 +68,7 @@ pub struct Snapshots {
     /// The target of a leadership transfer that is being prepared.
     successor: Option<ProcessId>,
     advice_since: Option<Time>,
-    may_raise_level: bool,
+    level_entry: Option<Control>,
     /// See [`Policy::must_save_first`].
     is_last_database: bool,
     out: Actions,
@@ -99,7 +100,7 @@ impl Snapshots {
             request: Request::default(),
             successor: None,
             advice_since: None,
-            may_raise_level: false,
+            level_entry: None,
             is_last_database: false,
             out: Actions::default(),
         }
@@ -302,9 +303,9 @@ impl Snapshots {
         self.level2.set_sources(level2, view);
     }
 
-    /// Whether every member supports marked snapshots, while the shard is not at that level yet.
-    pub fn set_may_raise_level(&mut self, may: bool) {
-        self.may_raise_level = may;
+    /// The entry that must precede a speculative save, if the shard lacks that level and can move to it.
+    pub fn set_level_entry(&mut self, entry: Option<Control>) {
+        self.level_entry = entry;
     }
 
     /// See [`Sources::set_outrun`]. Must be current while a leadership transfer is prepared.

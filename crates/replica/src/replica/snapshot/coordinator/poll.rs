@@ -1,6 +1,6 @@
 //! Starts and ends the operations of the snapshot components, in each turn.
 
-use crate::ids::{Level, LogIndex};
+use crate::ids::LogIndex;
 use crate::replica::control::Control;
 use crate::replica::host::{DatabaseChange, Host};
 use crate::replica::milestone::Milestone;
@@ -308,8 +308,12 @@ impl Snapshots {
         match self.scheduler.poll(needs.into_iter(), &shard, view) {
             // A trial save does not justify pausing the leader.
             Some((_, ability)) if is_trial && ability != SaveAbility::Now => {}
-            Some((_, SaveAbility::LastResort)) if self.may_raise_level && view.is_leader() => {
-                self.out.push(Action::Propose(Control::Level(Level::EPOCHS)))
+            Some((_, SaveAbility::LastResort))
+                if self.level_entry.is_some() && view.is_leader() =>
+            {
+                if let Some(entry) = &self.level_entry {
+                    self.out.push(Action::Propose(entry.clone()));
+                }
             }
             Some((to, ability)) if to == view.me => {
                 self.request_save(host, view.applied, ability, view)
