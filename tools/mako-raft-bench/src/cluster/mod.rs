@@ -5,6 +5,7 @@ pub mod shard_file;
 mod stopped;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -28,49 +29,53 @@ pub const LOOK_EVERY: Duration = Duration::from_millis(5);
 pub struct Cluster {
     /// In the order of the configuration; the first leads.
     pub replicas: Vec<ReplicaProcess>,
-    _data: Option<Scratch>,
-    _scratch: Scratch,
+    scratch: Scratch,
 }
 
 impl Cluster {
+    /// Writes `shard.yml` into `scratch`, and runs `command` for that file and each process's name.
+    ///
+    /// # Errors
+    /// A process does not start.
+    pub fn launch(
+        scratch: Scratch,
+        partitions: u32,
+        settings: &[(&str, String)],
+        command: impl Fn(&Path, &str) -> Command,
+    ) -> Result<Self, String> {
+        let (file, text) =
+            (scratch.path().join("shard.yml"), shard_file::text(partitions, settings)?);
+        std::fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
+        let start = |name| ReplicaProcess::start(command(&file, name), name, scratch.path());
+        let replicas = PROCESSES.into_iter().map(start).collect::<Result<_, _>>()?;
+        Ok(Self { replicas, scratch })
+    }
+
     /// Starts them with the program `node`, and waits until the designated one leads.
     ///
     /// # Errors
     /// Something does not start; the end of each log is in the text.
     pub fn start(node: &Path, cell: &Cell) -> Result<Self, String> {
-        let scratch = Scratch::new(None)?;
-        let data =
-            cell.durable.as_deref().map(|directory| Scratch::new(Some(directory))).transpose()?;
+        let command = |file: &Path, name: &str| {
+            let mut command = Command::new(node);
+            command.args(["node", "--process", name, "--file"]).arg(file);
+            command.args(["--partitions", &cell.partitions.to_string()]);
+            if cell.durable.is_some() {
+                command.arg("--data").arg(file.with_file_name(name));
+            }
+            command.envs(cell.preload.iter().map(|library| ("LD_PRELOAD", library)));
+            command
+        };
         let settings = [("log_memory_bytes", cell.log_memory_bytes.to_string())];
-        let file = scratch.path().join("shard.yml");
-        let text = shard_file::text(cell.partitions, &settings)?;
-        std::fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
-        let mut cluster = Self { replicas: Vec::new(), _data: data, _scratch: scratch };
-        for name in PROCESSES {
-            let arguments = cluster.arguments(&file, name, cell);
-            let started = ReplicaProcess::start(
-                node,
-                cell.preload.as_deref(),
-                name,
-                &arguments,
-                cluster._scratch.path(),
-            )?;
-            cluster.replicas.push(started);
-        }
-        match cluster.wait_leading() {
-            Ok(()) => Ok(cluster),
-            Err(what) => Err(cluster.explain(what)),
-        }
+        let scratch = Scratch::new(cell.durable.as_deref())?;
+        let mut cluster = Self::launch(scratch, cell.partitions, &settings, command)?;
+        cluster.wait_leading().map_err(|what| cluster.explain(what))?;
+        Ok(cluster)
     }
 
-    fn arguments(&self, file: &Path, name: &str, cell: &Cell) -> Vec<String> {
-        let mut arguments =
-            vec!["--file".to_owned(), file.display().to_string(), "--process".into(), name.into()];
-        arguments.extend(["--partitions".into(), cell.partitions.to_string()]);
-        if let Some(data) = &self._data {
-            arguments.extend(["--data".into(), data.path().join(name).display().to_string()]);
-        }
-        arguments
+    /// It has the shard's file, the logs, and any data directories.
+    pub fn directory(&self) -> &Path {
+        self.scratch.path()
     }
 
     fn wait_leading(&mut self) -> Result<(), String> {

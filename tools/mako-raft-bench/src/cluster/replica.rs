@@ -33,25 +33,13 @@ pub struct ReplicaProcess {
 }
 
 impl ReplicaProcess {
-    /// Starts `program node ...`, with the library `preload` loaded before the others; its log goes to a file in
-    /// `directory`.
+    /// Runs `command`. Its log goes to a file in `directory`.
     ///
     /// # Errors
     /// It can't be started.
-    pub fn start(
-        program: &Path,
-        preload: Option<&Path>,
-        name: &str,
-        arguments: &[String],
-        directory: &Path,
-    ) -> Result<Self, String> {
+    pub fn start(mut command: Command, name: &str, directory: &Path) -> Result<Self, String> {
         let log = directory.join(format!("{name}.log"));
         let file = File::create(&log).map_err(|error| format!("{}: {error}", log.display()))?;
-        let mut command = Command::new(program);
-        if let Some(library) = preload {
-            command.env("LD_PRELOAD", library);
-        }
-        command.arg("node").args(arguments);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::from(file));
         let (child, lines) = spawn(&mut command, name)?;
         let mut process = Self {

@@ -28,7 +28,8 @@ pub(super) fn run(options: &ServiceOptions) -> Result<(), String> {
     for run in 1..=options.runs {
         let without = megabytes(Replicas::start(options, &[], &load)?.serve(options.seconds)?);
         let replicas = Replicas::start(options, &[], &load)?;
-        let (directory, (serving, end)) = (replicas.scratch.path().to_owned(), mpsc::channel());
+        let (directory, (serving, end)) =
+            (replicas.cluster.directory().to_owned(), mpsc::channel());
         let archiver = thread::spawn(move || archive(&directory, &end));
         let served = replicas.serve(options.seconds);
         drop(serving);

@@ -6,19 +6,16 @@
 mod archive;
 mod replica;
 
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, Receiver};
-use std::time::Duration;
-use std::{env, fs, thread};
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use clap::{value_parser, Args, ValueEnum};
 
 use crate::clock::now_ns;
-use crate::cluster::shard_file::{self, PROCESSES};
+use crate::cluster::{own_program, Cluster, LOOK_EVERY};
 use crate::scratch::Scratch;
-use replica::Progress;
 pub use replica::{run as run_replica, ReplicaOptions};
 
 /// Without back-pressure, a failover takes nine times as long as the overload has lasted.
@@ -88,7 +85,7 @@ fn overload_failover(options: &ServiceOptions) -> Result<(), String> {
             Replicas::start(options, &[], &["--apply-us", "1000", "--rate", "10000"])?;
         let (leader, rate) = replicas.serve(options.seconds)?;
         let killed_ns = now_ns();
-        replicas.kill(leader)?;
+        replicas.kill(leader);
         let (_, served) = replicas.first_progress(killed_ns)?;
         let ms = (served.at_ns - killed_ns) as f64 / 1e6;
         say!(
@@ -110,13 +107,16 @@ fn median(mut values: Vec<f64>) -> f64 {
     values[values.len() / 2]
 }
 
+/// A leader has applied a log of its own. It prints the first, and then ten in each second.
+struct Progress {
+    at_ns: u64,
+    slot: u64,
+}
+
 /// The processes of one run. They also end with their input, if the benchmark is killed.
 struct Replicas {
-    processes: Vec<Child>,
-    /// What each prints, and `None` when it has exited.
-    lines: Receiver<(usize, Option<Progress>)>,
+    cluster: Cluster,
     killed: Option<usize>,
-    scratch: Scratch,
 }
 
 impl Replicas {
@@ -125,32 +125,22 @@ impl Replicas {
         settings: &[(&str, String)],
         load: &[&str],
     ) -> Result<Self, String> {
-        let ((sender, lines), scratch) =
-            (mpsc::channel(), Scratch::new(options.durable.as_deref())?);
-        let mut replicas = Self { processes: Vec::new(), lines, killed: None, scratch };
-        let (file, mut settings) = (replicas.scratch.path().join("shard.yml"), settings.to_vec());
-        let socket = format!("{:?}", replicas.scratch.path().join("{process}.socket"));
-        let socket = if options.cells.iter().any(|it| matches!(it, Cell::Archive)) {
-            socket
-        } else {
-            "off".into()
+        let (program, scratch) = (own_program()?, Scratch::new(options.durable.as_deref())?);
+        let socket = match options.cells.iter().any(|it| matches!(it, Cell::Archive)) {
+            true => format!("{:?}", scratch.path().join("{process}.socket")),
+            false => "off".into(),
         };
-        settings.extend([("log_memory_bytes", "256MiB".into()), ("control_socket", socket)]);
-        fs::write(&file, shard_file::text(1, &settings)?)
-            .map_err(|error| format!("{}: {error}", file.display()))?;
-        for (number, name) in PROCESSES.into_iter().enumerate() {
-            let data = options.durable.is_some().then(|| replicas.scratch.path().join(name));
-            let mut child = spawn(&file, name, data, load)
-                .map_err(|error| format!("cannot start {name}: {error}"))?;
-            let (output, sender) = (child.stdout.take().expect("it is piped"), sender.clone());
-            replicas.processes.push(child);
-            thread::spawn(move || {
-                let lines = BufReader::new(output).lines().map_while(Result::ok);
-                let progress = lines.map(|line| serde_json::from_str(&line).ok());
-                progress.chain([None]).try_for_each(|it| sender.send((number, it)))
-            });
-        }
-        Ok(replicas)
+        let common = [("log_memory_bytes", "256MiB".into()), ("control_socket", socket)];
+        let command = |file: &Path, name: &str| {
+            let mut command = Command::new(&program);
+            command.arg("service-replica").arg(file).arg(name).args(load);
+            if options.durable.is_some() {
+                command.env("MAKO_RAFT_DATA_DIR", file.with_file_name(name));
+            }
+            command
+        };
+        let cluster = Cluster::launch(scratch, 1, &[settings, &common].concat(), command)?;
+        Ok(Self { cluster, killed: None })
     }
 
     /// Returns the last leader, and the logs per second.
@@ -162,37 +152,33 @@ impl Replicas {
         Ok((leader, logs as f64 * 1e9 / (last.at_ns - first.at_ns) as f64))
     }
 
-    fn kill(&mut self, process: usize) -> Result<(), String> {
+    fn kill(&mut self, process: usize) {
         self.killed = Some(process);
-        let result = self.processes[process].kill();
-        result.map_err(|error| format!("cannot kill {}: {error}", PROCESSES[process]))
+        self.cluster.replicas[process].kill();
     }
 
+    /// The replicas note the times themselves, so polling does not distort them.
     fn first_progress(&self, since_ns: u64) -> Result<(usize, Progress), String> {
-        loop {
-            let line = self.lines.recv_timeout(TIMEOUT);
-            match line.map_err(|_| format!("no replica has served for {TIMEOUT:?}"))? {
-                (process, _) if self.killed == Some(process) => {}
-                (process, None) => return Err(format!("{} has exited", PROCESSES[process])),
-                (process, Some(it)) if it.at_ns >= since_ns => return Ok((process, it)),
-                _ => {}
+        let mut deadline = Instant::now() + TIMEOUT;
+        let replicas = self.cluster.replicas.iter().enumerate();
+        while Instant::now() < deadline {
+            for (process, replica) in replicas.clone().filter(|it| self.killed != Some(it.0)) {
+                let next = || {
+                    replica
+                        .find("progress", Duration::ZERO)
+                        .map_err(|what| self.cluster.explain(what))
+                };
+                while let Some(words) = next()? {
+                    let progress =
+                        Progress { at_ns: words.get("at_ns")?, slot: words.get("slot")? };
+                    if progress.at_ns >= since_ns {
+                        return Ok((process, progress));
+                    }
+                    deadline = Instant::now() + TIMEOUT;
+                }
             }
+            thread::sleep(LOOK_EVERY);
         }
+        Err(self.cluster.explain(format!("no replica has served for {TIMEOUT:?}")))
     }
-}
-
-impl Drop for Replicas {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            // It may have exited already.
-            let _ = process.kill().and_then(|()| process.wait());
-        }
-    }
-}
-
-fn spawn(file: &Path, name: &str, data: Option<PathBuf>, load: &[&str]) -> std::io::Result<Child> {
-    let mut command = Command::new(env::current_exe()?);
-    command.arg("service-replica").arg(file).arg(name).args(load);
-    command.envs(data.map(|directory| ("MAKO_RAFT_DATA_DIR", directory)));
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()
 }

@@ -9,10 +9,8 @@ use std::{process, thread};
 
 use clap::Args;
 use mako_raft::{config, Error, Host, Log, Shard};
-use serde::{Deserialize, Serialize};
 
 use crate::clock::{now_ns, sleep_until};
-use crate::figures::json;
 
 const PROGRESS_NS: u64 = 100_000_000;
 
@@ -34,13 +32,6 @@ pub struct ReplicaOptions {
     outstanding: Option<usize>,
 }
 
-/// A leader has applied a log of its own. It prints the first, and then ten in each second.
-#[derive(Deserialize, Serialize)]
-pub struct Progress {
-    pub at_ns: u64,
-    pub slot: u64,
-}
-
 struct Service {
     apply_time: Duration,
     next_progress_ns: AtomicU64,
@@ -55,7 +46,7 @@ impl Host for Service {
         let now = log.is_own.then(now_ns);
         if let Some(at_ns) = now.filter(|&now| now >= self.next_progress_ns.load(Relaxed)) {
             self.next_progress_ns.store(at_ns + PROGRESS_NS, Relaxed);
-            say!("{}", json::line(&Progress { at_ns, slot: log.slot }));
+            say!("progress at_ns={at_ns} slot={}", log.slot);
         }
         Vec::new()
     }
