@@ -1,108 +1,217 @@
 #!/usr/bin/env bash
-# Runs the simulator on every profile in turn, with new seeds on every core, and lists the failures at the end:
-#   scripts/soak.sh [MINUTES]            (default 60)
+# The long campaigns. ctest/README.md says what each one checks.
 #
-# Or a shard in memory under load (`mako-raft-bench comeback` and `soak`):
-#   scripts/soak.sh --returns [COUNT]    a killed replica returns after compaction, then another fails (default 100)
-#   scripts/soak.sh --volume [MINUTES]   followers are killed or frozen under 40 MB/s (default 60)
+# The simulator, on every profile in turn, with new seeds on every core:
+#   scripts/soak.sh [MINUTES]                              default 60
 #
-# Or examples/table.c with a table of that size:
-#   scripts/soak.sh --disk [MINUTES] [MEGABYTES]   kills, full disks and failed syncs, then a sixth of the time
-#                                                  without faults (default 60 and 200)
-#   scripts/soak.sh --rebuild [MEGABYTES]          each replica is killed and loads a snapshot (default 2000)
-#   scripts/soak.sh --transfer [MEGABYTES]         the throughput during such a transfer (default 2000)
+# Hosts like Mako, with snapshots or with the watermark. Without disk or memory, both variants run:
+#   scripts/soak.sh --faults [disk|memory] [pause|reload] [MINUTES] [--seed N]    default 30 minutes, as below
+#   scripts/soak.sh --busy [disk|memory] [MINUTES]
+#   scripts/soak.sh --bank | --cluster [disk|memory] [MINUTES] [--seed N]
+#   scripts/soak.sh --recovery | --backups [disk|memory]
+#   scripts/soak.sh --backup-faults [--seed N]
+#   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]             default: from every release
+#   scripts/soak.sh --broken-links | --slow-scan
+# With --debug, these use the build of the tests instead of a release build. With --rtt MS, all but the backups and the
+# last two run on emulated links; the exit status is 77 if this machine does not allow that. Several may run at once.
 #
-# Or examples/kv.rs as a separate crate that depends on the HEAD of this repository by git URL:
-#   scripts/soak.sh --git-dependency
+# Mako's C++ functions under random faults, until the first failed check:
+#   scripts/soak.sh --processes [MINUTES] [--rounds N] [--history H] [--seed S] [--memory|--durable] [--only FAULT] [--plain]
+#   scripts/soak.sh --processes --planted
 #
-# Or snapshots with a host like Mako (scripts/soak_snapshots.sh lists the options):
-#   scripts/soak.sh --backups            fifty backups under load, each restored and checked
-#   scripts/soak.sh --backup-faults      a hundred backups among random faults
-#   scripts/soak.sh --recovery           a wiped follower recovers 1 GB under 50 MB/s
-#   scripts/soak.sh --faults [MINUTES]   random kills, wipes, freezes, failed saves, transfers and restarts (default 30)
-#   scripts/soak.sh --busy [MINUTES]     the same load without faults, which must never degrade the shard (default 30)
-#   scripts/soak.sh --upgrade            a rolling upgrade from each earlier release, and a rollback
-# Each of the last four takes --rtt MS, which puts emulated links with that round trip between the replicas.
+# A shard in memory under load:
+#   scripts/soak.sh --returns [COUNT]                      default 100
+#   scripts/soak.sh --volume [MINUTES]                     default 60
 #
-# Or failover with the watermark, on a bank:
-#   scripts/soak.sh --bank [MINUTES]     random faults, checks and restored backups (default 30)
-#   scripts/soak.sh --cluster [MINUTES]  ten shards under random faults, with audits across them (default 30)
-#   scripts/soak.sh --broken-links       two shards on six hosts, with each link broken in turn
-#   scripts/soak.sh --slow-scan          scans of one minute on 50 ms links, and an election during one
-#
-# Or the example server that KV_SERVER names:
-#   scripts/soak.sh --kv-endurance [MINUTES]   redis-benchmark with expiring keys, and two timed restarts (default 30)
-#   scripts/soak.sh --kv-faults [COUNT]        MULTI across two shards under faults, a third of them at 50 ms (default 30)
-#
-# Or real processes under faults, through the C++ surface: scripts/soak.sh --processes [MINUTES] [--rounds N] [--seed S]
-# It also takes --history H, --memory, --durable, --only FAULT and --plain (ctest/README.md), and stops at the first failed
-# check. scripts/soak.sh --processes --planted uses a library with planted bugs, and succeeds if each is found.
-set -eu
+# The examples:
+#   scripts/soak.sh --disk [MINUTES] [MEGABYTES]           table.c, by default 60 minutes with 200 MB
+#   scripts/soak.sh --rebuild | --transfer [MEGABYTES]     table.c, by default with 2000 MB
+#   scripts/soak.sh --git-dependency                       kv.rs
+#   KV_SERVER=PROGRAM scripts/soak.sh --kv-endurance [MINUTES] | --kv-faults [COUNT]    default 30; both take --help
+set -euo pipefail
+# shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
-case "${1:-}" in --recovery | --backups | --backup-faults | --faults | --busy | --upgrade | --bank | --cluster | --broken-links | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
-case "${1:-}" in --kv-*) exec "$root_dir/scripts/soak_kv.sh" "$@" ;; esac
-cd "$root_dir"
+# shellcheck source=scripts/kv_tools.sh
+. "$root_dir/scripts/kv_tools.sh"
+# shellcheck source=scripts/old_hosts.sh
+. "$root_dir/scripts/old_hosts.sh"
+target_dir=${CARGO_TARGET_DIR:-$root_dir/target}
+seed=$(date +%s) rtt='' build_type=Release cargo_profile=release
 
-# Runs the campaign and exits. Its files can be large, so they are kept only after a failure.
-campaign() {
-    files=$(mktemp -d -t mako-raft-campaign-XXXXXX)
-    TMPDIR=$files setpriv --pdeathsig KILL "$build/ctest/process_test/process-test" campaign "$@" &
-    driver=$!
-    trap 'kill "$driver" 2>/dev/null || true; wait; rm -rf "$files"; exit 130' INT TERM
-    local status=0
-    wait "$driver" || status=$?
-    rmdir --ignore-fail-on-non-empty "$files"
-    exit "$status"
+no_more() {
+  [ $# -eq 0 ] || wrong_line "nothing is done with \"$1\""
+}
+
+cargo_build() { # ARGUMENT...
+  need_cargo
+  env -C "$root_dir" cargo build --quiet --locked --workspace "$@"
+}
+
+# Calls that run at the same time share the build tree, so they take turns to update it.
+exclusively() { # COMMAND...
+  local lock
+  exec {lock}<"$root_dir/scripts/soak.sh"
+  flock "$lock"
+  "$@" {lock}<&-
+  exec {lock}<&-
+}
+
+build_driver() { # BUILD_TYPE TARGET...
+  exclusively need_tools
+  exclusively build_tests "$1" process_test "${@:2}"
+  driver=$build/ctest/process_test/process-test
+}
+
+# Each call gets a network of its own.
+drive() { # ARGUMENT...
+  "$driver" ${rtt:+--rtt "$rtt"} "$@"
+}
+
+# Runs the subcommand for all lines of arguments at once. xargs keeps them in the foreground, so that Ctrl-C ends them.
+side_by_side() { # SUBCOMMAND LINE...
+  export driver rtt
+  export -f drive
+  # shellcheck disable=SC2016
+  printf '%s\n' "${@:2}" | xargs -P 0 -L 1 bash -o pipefail -c 'drive "$0" "$@" 2>&1 | sed -u "s/^/$*: /"' "$1" ||
+    { echo "A run failed; its report is above." && exit 1; }
+}
+
+for_each_storage() { # SUBCOMMAND ARGUMENT...
+  local storage
+  for storage in "${storages[@]}"; do
+    echo "== $1, $storage"
+    drive "$1" "$storage" "${@:2}"
+  done
+}
+
+parse_host_options() { # MODE OPTION...
+  local mode=$1 from
+  storages=(disk memory) hosts=(pause reload) minutes=30
+  releases=(6391976 d8e1c2c d6cc33e ee264b32 3ac14c7c 9b1a0a26 32ddbe0b)
+  while shift && [ $# -gt 0 ]; do
+    case $mode:$1 in
+      --slow-scan:memory | --slow-scan:--rtt | --broken-links:memory | --broken-links:--rtt)
+        wrong_line "$mode runs on disk and on 50 ms links only"
+        ;;
+      --backup-faults:disk | --backup-faults:memory | --backup-faults:--rtt) wrong_line "$mode chooses its own storage and links" ;;
+      --backups:--rtt) wrong_line "$mode runs on loopback only" ;;
+      *:disk | *:memory) storages=("$1") ;;
+      *:--debug) build_type=Debug cargo_profile=test ;;
+      *:--rtt) whole_number "${@:1:2}" && rtt=$2 && shift ;;
+      --faults:pause | --faults:reload) hosts=("$1") ;;
+      --faults:[0-9]* | --busy:[0-9]* | --bank:[0-9]* | --cluster:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
+      --faults:--seed | --bank:--seed | --cluster:--seed | --backup-faults:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
+      --upgrade:--from)
+        [ $# -gt 1 ] || wrong_line "--from needs a value"
+        releases=("$2") && shift
+        ;;
+      *) wrong_line "no such option: \"$1\"" ;;
+    esac
+  done
+  [ "$mode" != --slow-scan ] || rtt=50
+  [ "$mode" = --upgrade ] || return 0
+  for from in "${releases[@]}"; do
+    [ -d "$from" ] || git -C "$root_dir" cat-file -e "$from^{commit}" 2>/dev/null ||
+      wrong_line "there is no commit or directory \"$from\""
+  done
+}
+
+snapshot_hosts() { # MODE OPTION...
+  parse_host_options "$@"
+  build_driver "$build_type" snapshot_host bank_host example_c link_emulator
+  # A machine that does not allow the network ends the script here, with status 77.
+  drive list >/dev/null
+  local host from lines=()
+  case $1 in
+    --faults)
+      for host in "${hosts[@]}"; do lines+=("${storages[@]/%/ $host $minutes $seed}"); done
+      side_by_side faults "${lines[@]}"
+      ;;
+    --bank) side_by_side bank "${storages[@]/%/ $minutes $seed}" ;;
+    --backup-faults) side_by_side backup-faults "disk 45 $seed" "memory 30 $seed" "cluster 25 $seed" ;;
+    --broken-links) side_by_side broken-links forward backward both ;;
+    --slow-scan) drive slow-scan ;;
+    --cluster) for_each_storage cluster 10 "$minutes" "$seed" ;;
+    --busy) for_each_storage busy "$minutes" ;;
+    --recovery | --backups) for_each_storage "${1#--}" ;;
+    --upgrade)
+      for from in "${releases[@]}"; do
+        echo "== from $from"
+        exclusively build_old_host "$from"
+        for_each_storage upgrade "$old_host" "$old_level"
+        [ "$old_level" -lt 10 ] || for_each_storage backup-releases "$old_host.bank" "$old_host.command" "$old_level"
+      done
+      ;;
+  esac
+}
+
+# Its files can be large, so they are kept only after a failure.
+campaign() { # OPTION...
+  local status=0
+  files=$(mktemp -d -t mako-raft-campaign-XXXXXX)
+  TMPDIR=$files setpriv --pdeathsig KILL "$driver" campaign "$@" &
+  running=$!
+  trap 'kill "$running" 2>/dev/null || true; wait; rm -rf "$files"; exit 130' INT TERM
+  wait "$running" || status=$?
+  rmdir --ignore-fail-on-non-empty "$files"
+  exit "$status"
 }
 
 # The same copy as that of the planted bugs' simulation test.
 planted() {
-    need_tools
-    build_tests Debug process_test node own_names
-    scripts/plant.sh
-    cargo build --quiet --locked --profile test --workspace --lib --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-$root_dir/target}"
-    mkdir -p "$build/planted"
-    cp "${CARGO_TARGET_DIR:-$root_dir/target}/debug/libmako_raft_planted.so" "$build/planted/libmako_raft.so.0"
-    LD_LIBRARY_PATH="$build/planted" campaign --planted
+  build_driver Debug node own_names
+  "$root_dir/scripts/plant.sh"
+  cargo_build --profile test --lib --manifest-path target/planted/Cargo.toml --target-dir "$target_dir"
+  install -D "$target_dir/debug/libmako_raft_planted.so" "$build/planted/libmako_raft.so.0"
+  LD_LIBRARY_PATH="$build/planted" campaign --planted
 }
 
-processes() {
-    if [ "${1:-}" = --planted ]; then planted; fi
-    local length=(--minutes 60) options=(--seed "$(date +%s)")
-    case "${1:-}" in [0-9]*) length=(--minutes "$1"); shift ;; esac
-    while [ $# -gt 0 ]; do
-        case "$1" in
-            --rounds | --minutes | --history) whole_number "${@:1:2}"; length=("$1" "$2"); shift ;;
-            --seed) whole_number "${@:1:2}"; options+=(--seed "$2"); shift ;;
-            --only) [ $# -gt 1 ] || wrong_line "--only needs a value"; options+=(--only "$2"); shift ;;
-            --memory | --durable | --plain) options+=("$1") ;;
-            *) wrong_line "no such option: \"$1\"" ;;
-        esac
-        shift
-    done
-    need_tools
-    build_tests Debug process_test node own_names
-    campaign "${length[@]}" "${options[@]}"
-}
-
-if [ "${1:-}" = --processes ]; then
+processes() { # OPTION...
+  local length=(--minutes 60) options=(--seed "$seed")
+  case ${1:-} in
+    --planted) planted ;;
+    [0-9]*) length=(--minutes "$1") && shift ;;
+  esac
+  while [ $# -gt 0 ]; do
+    case $1 in
+      --rounds | --minutes | --history) whole_number "${@:1:2}" && length=("$1" "$2") && shift ;;
+      --seed) whole_number "${@:1:2}" && options+=(--seed "$2") && shift ;;
+      --only)
+        [ $# -gt 1 ] || wrong_line "--only needs a value"
+        options+=(--only "$2") && shift
+        ;;
+      --memory | --durable | --plain) options+=("$1") ;;
+      *) wrong_line "no such option: \"$1\"" ;;
+    esac
     shift
-    processes "$@"
-fi
+  done
+  build_driver Debug node own_names
+  campaign "${length[@]}" "${options[@]}"
+}
+
+benchmark() { # SUBCOMMAND NAME VALUE
+  whole_number "$2" "$3"
+  no_more "${@:4}"
+  cargo_build --release --bin mako-raft-bench
+  exec "$target_dir/release/mako-raft-bench" "$1" "$3"
+}
+
+table() { # SUBCOMMAND ARGUMENT...
+  build_driver Release example_table failing_sync
+  exec "$driver" "$@"
+}
 
 # The crate is outside the repository and has no lock file, as a user's would be.
 git_dependency() {
-    [ $# -eq 0 ] || wrong_line "nothing is done with \"$1\""
-    need_tools
-    build_tests Debug process_test
-    local commit target
-    commit=$(git rev-parse --verify HEAD)
-    target=${CARGO_TARGET_DIR:-$root_dir/target}/git-dependency
-    crate=$(mktemp -d)
-    trap 'rm -rf "$crate"' EXIT
-    mkdir "$crate/src"
-    git show "$commit:examples/kv.rs" >"$crate/src/main.rs"
-    cat >"$crate/Cargo.toml" <<END
+  no_more "$@"
+  build_driver Debug
+  local commit
+  commit=$(git -C "$root_dir" rev-parse --verify HEAD)
+  crate=$(mktemp -d)
+  trap 'rm -rf "$crate"' EXIT
+  mkdir "$crate/src"
+  git -C "$root_dir" show "$commit:examples/kv.rs" >"$crate/src/main.rs"
+  cat >"$crate/Cargo.toml" <<END
 [package]
 name = "kv"
 version = "0.1.0"
@@ -111,91 +220,87 @@ edition = "2021"
 [dependencies]
 mako-raft = { git = "file://$root_dir", rev = "$commit" }
 END
-    cargo build --manifest-path "$crate/Cargo.toml" --target-dir "$target"
-    "$build/ctest/process_test/process-test" kv "$target/debug/kv"
+  cargo build --manifest-path "$crate/Cargo.toml" --target-dir "$target_dir/git-dependency"
+  drive kv "$target_dir/git-dependency/debug/kv"
 }
 
-if [ "${1:-}" = --git-dependency ]; then
-    git_dependency "${@:2}"
-    exit
-fi
-
-# Runs a subcommand of the driver on examples/table.c.
-table() {
-    need_tools
-    build_tests Release process_test example_table failing_sync
-    exec "$build/ctest/process_test/process-test" "$@"
+# Builds that program, unless the variable already names one.
+provide() { # VARIABLE TARGET PATH
+  [ -z "${!1:-}" ] || return 0
+  need_libevent
+  exclusively build_tests Release "$2"
+  export "$1=$build/$3"
 }
 
-if [ "${1:-}" = --disk ]; then
-    whole_number MINUTES "${2:-60}"
-    whole_number MEGABYTES "${3:-200}"
-    table disk "${2:-60}" "${3:-200}" "$(date +%s)"
-elif [ "${1:-}" = --rebuild ]; then
-    whole_number MEGABYTES "${2:-2000}"
-    table rebuild "${2:-2000}"
-elif [ "${1:-}" = --transfer ]; then
-    whole_number MEGABYTES "${2:-2000}"
-    table transfer "${2:-2000}"
-fi
-
-# Real processes under load: COMMAND of the benchmark, what its argument is called, and that.
-bench() {
-    whole_number "$2" "$3"
-    [ $# -le 3 ] || wrong_line "nothing is done with \"$4\""
-    cargo build --quiet --locked --release --workspace --bin mako-raft-bench
-    exec "${CARGO_TARGET_DIR:-$root_dir/target}/release/mako-raft-bench" "$1" "$3"
+kv_server() { # MODE OPTION...
+  [ -n "${KV_SERVER:-}" ] || wrong_line "KV_SERVER is not set"
+  local python=(python3 -B -u) script=endurance.py
+  if [ "$1" = --kv-endurance ]; then
+    need_tools python3 redis-benchmark=redis-tools
+  else
+    script=cluster_faults.py
+    export PATH="$PATH:/usr/sbin"
+    need_tools python3 ip=iproute2 iptables
+    provide KV_CHECKER kv_checker ctest/kv_server/checker/release/kv-history-checker
+    provide KV_DELAY_EMULATOR delay_emulator ctest/wan/delay_emulator
+    [ "$(id -u)" -eq 0 ] || python=(unshare --map-root-user "${python[@]}")
+  fi
+  provide KV_MAKO_RAFT mako_raft_cargo bin/mako-raft
+  exec "${python[@]}" "$root_dir/ctest/kv_server/$script" "${@:2}"
 }
 
-case "${1:-}" in
-    --returns) bench comeback COUNT "${2:-100}" "${@:3}" ;;
-    --volume) bench soak MINUTES "${2:-60}" "${@:3}" ;;
-esac
-
-minutes="${1:-60}"
-whole_number MINUTES "$minutes"
-[ $# -le 1 ] || wrong_line "nothing is done with \"$2\""
-cargo build --quiet --locked --profile test --workspace --bin simulate
-work=$(mktemp -d)
-trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
-# A copy, so that every seed runs on the same code even if the source is rebuilt meanwhile.
-cp "${CARGO_TARGET_DIR:-$root_dir/target}/debug/simulate" "$work/simulate"
-touch "$work/failures" "$work/batches" "$work/records"
-cores=$(nproc)
-batch=50
-began=$(date +%s)
-end=$(( began + minutes * 60 ))
-
-# Runs every `cores`-th batch of seeds, beginning with the batch $1.
-run_batches() {
-    local first=$(( began * 1000 + $1 * batch )) output="$work/output$1" profile command
-    while :; do
-        for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank undo cluster doubt promise own-files; do
-            [ "$(date +%s)" -lt "$end" ] || return 0
-            command=(--profile "$profile" --first "$first" --seeds "$batch")
-            if ! "$work/simulate" "${command[@]}" --records "$work/records" >"$output" 2>&1; then
-                { echo "-- failed: scripts/simulate.sh ${command[*]}"; cat "$output"; } | tee -a "$work/failures"
-            fi
-            first=$(( first + cores * batch ))
-            echo >>"$work/batches"
-            echo "$(( $(wc -l <"$work/batches") * batch )) seeds, last $profile, $(( end > $(date +%s) ? (end - $(date +%s)) / 60 : 0 )) minutes left"
-        done
+# Runs every `cores`-th batch of seeds.
+run_batches() { # FIRST_BATCH
+  local first=$((seed * 1000 + $1 * batch)) output=$work/output$1 profile command
+  while :; do
+    for profile in "${profiles[@]}"; do
+      [ "$(date +%s)" -lt "$end" ] || return 0
+      command=(--profile "$profile" --first "$first" --seeds "$batch")
+      "$work/simulate" "${command[@]}" --records "$work/records" >"$output" 2>&1 ||
+        { echo "-- failed: scripts/simulate.sh ${command[*]}" && cat "$output"; } | tee -a "$work/failures"
+      first=$((first + cores * batch))
+      echo "$(wc -l <"$work/records") seeds, last $profile, $((end > $(date +%s) ? (end - $(date +%s)) / 60 : 0)) minutes left"
     done
+  done
 }
 
-workers=()
-for (( core = 0; core < cores; core++ )); do
+simulator() { # MINUTES
+  whole_number MINUTES "$1"
+  no_more "${@:2}"
+  cargo_build --profile test --bin simulate
+  work=$(mktemp -d)
+  trap 'jobs -p | xargs -r kill 2>/dev/null; rm -rf "$work"' EXIT
+  # A copy, so that every seed runs on the same code even if the source is rebuilt meanwhile.
+  cp "$target_dir/debug/simulate" "$work/simulate"
+  touch "$work/failures" "$work/records"
+  read -ra profiles < <("$work/simulate" --help | sed -n 's/,//g; s/^profiles: //p')
+  cores=$(nproc) batch=50 end=$(($(date +%s) + $1 * 60))
+  local core worker workers=()
+  for ((core = 0; core < cores; core++)); do
     run_batches "$core" &
     workers+=($!)
-done
-for worker in "${workers[@]}"; do
-    wait "$worker"
-done
-# One batch is too small to show that a rare exemption or a slow recovery has become more frequent.
-"$work/simulate" --judge "$work/records" || echo "-- failed: all seeds together, as reported above" >>"$work/failures"
-if [ -s "$work/failures" ]; then
+  done
+  for worker in "${workers[@]}"; do wait "$worker"; done
+  # One batch is too small to show that a rare exemption or a slow recovery has become more frequent.
+  "$work/simulate" --judge "$work/records" || echo "-- failed: all seeds together, as reported above" >>"$work/failures"
+  if [ -s "$work/failures" ]; then
     echo "Failures:"
     cat "$work/failures"
     exit 1
-fi
-echo "no invariant was broken by $(( $(wc -l <"$work/batches") * batch )) seeds in $minutes minutes on $cores cores"
+  fi
+  echo "no invariant was broken by $(wc -l <"$work/records") seeds in $1 minutes on $cores cores"
+}
+
+case ${1:-} in
+  --faults | --busy | --bank | --cluster | --recovery | --backups | --backup-faults | --upgrade | --broken-links | --slow-scan)
+    snapshot_hosts "$@"
+    ;;
+  --processes) processes "${@:2}" ;;
+  --returns) benchmark comeback COUNT "${2:-100}" "${@:3}" ;;
+  --volume) benchmark soak MINUTES "${2:-60}" "${@:3}" ;;
+  --disk) whole_number MINUTES "${2:-60}" && whole_number MEGABYTES "${3:-200}" && table disk "${2:-60}" "${3:-200}" "$seed" ;;
+  --rebuild | --transfer) whole_number MEGABYTES "${2:-2000}" && table "${1#--}" "${2:-2000}" ;;
+  --git-dependency) git_dependency "${@:2}" ;;
+  --kv-endurance | --kv-faults) kv_server "$@" ;;
+  *) simulator "${1:-60}" "${@:2}" ;;
+esac
