@@ -181,6 +181,7 @@ pub struct Membership {
 }
 
 /// Replaces control characters, because names come from files and a terminal must not obey them.
+#[doc(hidden)]
 pub fn printable(text: &str) -> String {
     text.chars().map(|letter| if letter.is_control() { '\u{fffd}' } else { letter }).collect()
 }

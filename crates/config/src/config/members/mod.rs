@@ -15,17 +15,11 @@ mod tests;
 mod topology;
 
 pub(super) use render::quote;
-pub use render::render;
-#[doc(hidden)]
-pub use render::{rewrite, Rewritten};
+pub use render::{render, rewrite, Rewritten};
 pub(super) use resolve::{drop_removed_preference, embedded, resolve};
-#[doc(hidden)]
-pub use saved::save;
-#[doc(hidden)]
-pub use saved::verify_directory;
-#[doc(hidden)]
 pub use saved::{
-    read_history, read_lineage, remove_others, replace_file, save_named, shard_name_in,
+    read_history, read_lineage, remove_others, replace_file, save, save_named, shard_name_in,
+    verify_directory,
 };
 
 #[doc(inline)]

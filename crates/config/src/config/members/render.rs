@@ -58,6 +58,7 @@ pub fn render(table: &MemberTable) -> String {
 ///
 /// # Errors
 /// A file cannot be read.
+#[doc(hidden)]
 pub fn rewrite(files: &[String], table: &MemberTable) -> Result<Rewritten, ConfigError> {
     let mut rewritten = Rewritten::default();
     let mut copied = String::new();
@@ -96,6 +97,7 @@ pub fn rewrite(files: &[String], table: &MemberTable) -> Result<Rewritten, Confi
 
 /// The result of [`rewrite`].
 #[derive(Debug, Default)]
+#[doc(hidden)]
 pub struct Rewritten {
     /// The new file.
     pub text: String,

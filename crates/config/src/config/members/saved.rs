@@ -113,11 +113,13 @@ fn read(path: &Path) -> Result<Saved, ConfigError> {
 ///
 /// # Errors
 /// The system's.
+#[doc(hidden)]
 pub fn save(path: &Path, table: &MemberTable) -> io::Result<()> {
     save_named(path, table, None)
 }
 
 /// The same with the name of the shard, if it has one.
+#[doc(hidden)]
 pub fn save_named(path: &Path, table: &MemberTable, name: Option<&ShardName>) -> io::Result<()> {
     let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     DirBuilder::new().mode(0o700).recursive(true).create(directory)?;
@@ -126,12 +128,14 @@ pub fn save_named(path: &Path, table: &MemberTable, name: Option<&ShardName>) ->
 }
 
 /// The name of the shard that a data directory belongs to, if it has one.
+#[doc(hidden)]
 pub fn shard_name_in(data_dir: &Path) -> Option<ShardName> {
     read(&data_dir.join(MemberTable::FILE_NAME)).ok()?.shard_name
 }
 
 /// Removes the tables beside `path` that an earlier lineage of the shard has left in a state
 /// directory, and that would outrank `table` at the next start.
+#[doc(hidden)]
 pub fn remove_others(path: &Path, table: &MemberTable, name: Option<&ShardName>) -> io::Result<()> {
     let directory = Location::StateDir(path.parent().ok_or(io::ErrorKind::InvalidInput)?.into());
     for saved in directory.tables(table.shard.fingerprint).unwrap_or_default() {
@@ -151,6 +155,7 @@ pub fn remove_others(path: &Path, table: &MemberTable, name: Option<&ShardName>)
 
 /// The history in a data directory. A damaged file only costs what the peers and the Raft log do not
 /// restore, so it is ignored.
+#[doc(hidden)]
 pub fn read_history(data_dir: &Path) -> Option<HistoryRecord> {
     let path = data_dir.join(HistoryRecord::FILE_NAME);
     let record = match descriptors::read_to_string(&path) {
@@ -161,6 +166,7 @@ pub fn read_history(data_dir: &Path) -> Option<HistoryRecord> {
 }
 
 /// The record in a data directory. Earlier releases have written none.
+#[doc(hidden)]
 pub fn read_lineage(data_dir: &Path) -> Result<Option<LineageRecord>, String> {
     let path = data_dir.join(LineageRecord::FILE_NAME);
     let record = match descriptors::read_to_string(&path) {
@@ -179,12 +185,14 @@ pub fn read_lineage(data_dir: &Path) -> Result<Option<LineageRecord>, String> {
 ///
 /// # Errors
 /// Why a start would fail.
+#[doc(hidden)]
 pub fn verify_directory(data_dir: &Path) -> Result<(), String> {
     Location::DataDir(data_dir.to_owned()).tables(0).map_err(|error| error.to_string())?;
     read_lineage(data_dir).map(drop)
 }
 
 /// Replaces the file atomically.
+#[doc(hidden)]
 pub fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     let temporary = path.with_extension("new");

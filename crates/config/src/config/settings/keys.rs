@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use super::{Settings, LOG_MEMORY_BYTES, QUEUE_BYTES};
 
 /// One key of the `raft` section.
+#[doc(hidden)]
 pub struct Key {
     /// Its name in the section.
     pub name: &'static str,
@@ -57,6 +58,7 @@ const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// Every key, in the order of that table.
+#[doc(hidden)]
 pub const KEYS: &[Key] = &[
     Key {
         name: "tick_ms",
@@ -392,7 +394,7 @@ pub const KEYS: &[Key] = &[
         name: "moved_from",
         default: "",
         about: "Declares that the hosts, ports or processes in the files have \
-                [changed](early-releases.md#change-members-by-editing-the-files).",
+                [changed](membership.md#change-members-by-editing-the-files).",
         kind: Kind::MovedFrom,
     },
     Key {
@@ -458,6 +460,7 @@ fn size(bytes: u64) -> String {
 }
 
 /// The table of settings in `docs/configuration.md`, a row per key, ending in a newline.
+#[doc(hidden)]
 pub fn markdown_table() -> String {
     let mut table = String::from("| key | value | default | description |\n|---|---|---|---|\n");
     for key in KEYS {
