@@ -42,3 +42,19 @@ jobs:
         run: scripts/lint.sh $TIER
       - name: Test
         run: scripts/test.sh $TIER
+
+  aarch64:
+    name: aarch64 (emulated)
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container:
+      image: rust:1.95-bookworm
+      options: --init
+    env:
+      RUST_BACKTRACE: "1"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Test
+        run: scripts/aarch64.sh

@@ -55,20 +55,21 @@ impl GroupState {
     }
 
     pub fn set_leader(&self, leader: Option<ProcessId>) {
-        self.leader.store(leader.map_or(0, |process| u32::from(process.0) + 1), Ordering::Relaxed);
+        self.leader.store(leader.map_or(0, |process| u32::from(process.0) + 1), Ordering::Release);
     }
 
     pub fn leader(&self) -> Option<ProcessId> {
-        let raw = self.leader.load(Ordering::Relaxed).checked_sub(1)?;
+        let raw = self.leader.load(Ordering::Acquire).checked_sub(1)?;
         u16::try_from(raw).ok().map(ProcessId)
     }
 
     pub fn set_database(&self, is_complete: bool) {
-        self.database.store(1 + u8::from(is_complete), Ordering::Relaxed);
+        self.database.store(1 + u8::from(is_complete), Ordering::Release);
     }
 
+    /// A thread that sees true also sees what the host's load callback has written.
     pub fn has_complete_database(&self) -> Option<bool> {
-        self.database.load(Ordering::Relaxed).checked_sub(1).map(|is_complete| is_complete == 1)
+        self.database.load(Ordering::Acquire).checked_sub(1).map(|is_complete| is_complete == 1)
     }
 
     /// The watchdog has found the event loop in a write that does not end. The loop may return at any

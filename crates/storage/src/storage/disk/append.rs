@@ -48,8 +48,6 @@ const BUFFER_KEEP_BYTES: usize = 4 << 20;
 const DIRECT_BYTES_MIN: u64 = 32 << 10;
 /// What the system is told at once that it need not keep.
 const FORGET_BYTES: u64 = 256 << 10;
-/// What the system keeps, or not.
-const PAGE_BYTES: u64 = 4096;
 /// Bounds of `DiskOptions::segment_bytes`: positions in a segment are 32 bits wide.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = (8 << 10)..=(1 << 30);
 
@@ -631,8 +629,9 @@ impl DiskLog {
     }
 }
 
+/// The kernel drops only whole pages from its cache, and those have up to 64 KiB on aarch64.
 fn page_start(offset: u64) -> u64 {
-    offset - offset % PAGE_BYTES
+    offset - offset % rustix::param::page_size() as u64
 }
 
 /// A write as records. Only the first has more than entries. `membership` is the one of now, for a log start: that of the
