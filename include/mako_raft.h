@@ -28,7 +28,8 @@
  *              raft.log_memory_bytes, twice the longest log, and raft.queue_bytes for each
  *              partition.
  *   fork       A child that is forked while the library is set up, or while a shard handle is open,
- *              can only call exec or _exit. In that child, a function that returns a status fails
+ *              must end with exec or _exit, and until then can make only async-signal-safe calls.
+ *              In that child, a function of this library that returns a status fails
  *              with MAKO_RAFT_ORDER. Other functions do nothing and return their documented empty
  *              value (0, false, null, MAKO_RAFT_UNKNOWN_SITE). Functions that need neither setup
  *              nor a library lock still work: mako_raft_version, mako_raft_last_error,

@@ -269,7 +269,7 @@ simulator() { # MINUTES
   no_more "${@:2}"
   cargo_build --profile test --bin simulate
   work=$(mktemp -d)
-  trap 'jobs -p | xargs -r kill 2>/dev/null; rm -rf "$work"' EXIT
+  trap 'jobs -p | xargs -r kill 2>/dev/null || true; rm -rf "$work"' EXIT
   # A copy, so that every seed runs on the same code even if the source is rebuilt meanwhile.
   cp "$target_dir/debug/simulate" "$work/simulate"
   touch "$work/failures" "$work/records"

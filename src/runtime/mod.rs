@@ -27,6 +27,9 @@
 //!   waker is the host's code, and is called with no lock held.
 //! - Partitions and counters do not refer to the host. They stay readable after a shutdown, which
 //!   releases the host.
+//! - Sending comes before waking, because the workers would take the core that an acknowledgement
+//!   needs. The outbox and the loop keep lists of the active partitions, so an idle one costs a
+//!   turn only a look at its intake.
 
 mod config;
 mod error;

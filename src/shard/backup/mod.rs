@@ -9,6 +9,24 @@
 //! This file has the requests with which a local command assembles the backup of a replica in memory.
 //! It fetches one small piece at a time, so a slow reader costs the replica no memory and no copy. A
 //! session only keeps the snapshot's files open.
+//!
+//! # Design
+//!
+//! - The replica encodes the backup from its open files as the client reads it. The status thread
+//!   does that one record at a time. An earlier pass over the entries finds the length, which
+//!   released commands need in advance.
+//! - A backup holds its files under a lease (`crates/storage/src/storage/lease.rs`). A thread that
+//!   lacks space closes them itself, and repeats a write that has found the disk full. The Raft log
+//!   thus depends neither on a timer nor on the backup's reader. That is why a local command does
+//!   not open the files either.
+//! - A fetch with `--epoch` releases no file until it ends, so that the operator can repeat it.
+//! - Backups that hold removed files are cancelled if fewer than five segments are free, if the
+//!   replica has taken no logs for three seconds for lack of space, or if a snapshot or a backlog
+//!   does not fit. The copy of a replica in memory is cancelled in the same way, and by the next
+//!   such backup.
+//! - With `-r`, or if the replica is short of descriptors or runs an earlier release, a local
+//!   command opens the files itself. The replica cannot close those, so the command watches the
+//!   free space.
 
 pub(super) mod archive;
 mod job;

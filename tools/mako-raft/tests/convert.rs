@@ -237,8 +237,7 @@ fn a_replica_that_meets_such_a_directory_names_the_command() {
         let Err(HelperError::Io(line)) = helper::setup(&arguments) else {
             panic!("it has several groups")
         };
-        let names_both =
-            line.contains("`mako-raft convert`") && line.contains("docs/early-releases.md");
+        let names_both = line.contains("`mako-raft convert`") && line.contains("docs/upgrading.md");
         assert!(names_both, "{line}");
     });
 }

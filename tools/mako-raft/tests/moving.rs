@@ -1,4 +1,4 @@
-//! The steps of `docs/early-releases.md` with real replica processes under load: one moves, the shard grows to
+//! The steps of `docs/membership.md` with real replica processes under load: one moves, the shard grows to
 //! five, and shrinks again. No log is lost.
 
 use std::collections::{BTreeMap, BTreeSet};

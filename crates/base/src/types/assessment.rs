@@ -2,6 +2,15 @@
 //!
 //! The status, the metrics and the guards of commands all use this one judgement. It is a pure
 //! function of what the members have reported to their leader.
+//!
+//! # Design
+//!
+//! - A stop is safe if it leaves a quorum whose voters all hear each other, with one that counts
+//!   and reaches the other shards. One broken link therefore does not prevent the maintenance that
+//!   would repair it.
+//! - The leader grants a drain, but the replica holds it. A voter that has not reported to a new
+//!   leader does not count, so that leader needs no record of earlier grants. A drain is an
+//!   impediment to leading, and ends with the process.
 
 mod links;
 

@@ -23,6 +23,17 @@
 //!   `certificate_authorities`, from which the other chooses its old or its new certificate.
 //! - The certificate files are polled. Unlike inotify, polling works on every file system and with
 //!   every way of replacing a file.
+//! - A chain is verified twice. The TLS handshake accepts the CAs of all shards, and operators. The
+//!   second verification decides whether the peer may join this shard, or only talk to it. The
+//!   handshake thread performs both. After a reload, the thread that reads the files repeats the
+//!   second for existing connections, so the event loop only reads the result.
+//! - A verification is reused only for the same chain, CAs and role, and never past a reload or the
+//!   expiry of any of those certificates. Every handshake still proves that the peer has the key.
+//! - A client does not offer P-384 for the key exchange. rustls would choose it, and it would take
+//!   most of the CPU time of a handshake.
+//! - Sessions are not resumed. That would save no round trip, and only the two signatures and their
+//!   checks, which are cheap with P-256. A new leader would also need a stock of tickets from every
+//!   voter of the other shards.
 
 #[cfg(feature = "tls")]
 mod authorities;

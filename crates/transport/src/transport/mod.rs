@@ -31,6 +31,18 @@
 //!
 //! If step 3 or 4 returns true, the next poll must not sleep. Otherwise it may sleep until
 //! [`Transport::due`].
+//!
+//! # Design
+//!
+//! - A link adds bulk connections while that raises its rate, up to 32. With a lasting queue it
+//!   keeps only those that it needs, since more would take from other traffic. Random loss
+//!   overrides that, because a busy CPU looks like a queue too. A link can therefore still crowd
+//!   out other traffic, and a shared path needs `raft.link_bytes_per_s`.
+//! - `Replica` still sees one ordered connection. Sequence numbers restore the order. Control
+//!   frames can overtake entries, but never the reverse.
+//! - Frames are split into segments that fit TCP's free window. A whole frame on a connection with
+//!   a small window would delay all later frames by several round trips. A connection that has been
+//!   idle leaves a few packets free, for what TLS adds.
 
 mod cluster;
 mod connection;

@@ -3,6 +3,16 @@
 //!
 //! A slab is reused only when all of its pieces are gone. The uncompressed chunks therefore have
 //! slabs of their own, and whatever enters the Raft log is copied out of those.
+//!
+//! # Design
+//!
+//! An entry's header and timestamp stay readable, so only the apply workers decompress it.
+//!
+//! - An entry keeps its place in the intake queue while it is compressed. Stops, transfers and
+//!   promises wait for that queue anyway, so they need no further rule. Compressing on the
+//!   submitting thread would take time from Mako's workers.
+//! - Limits on delivery count decompressed bytes, and limits on memory, links and the disk count
+//!   stored ones.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};

@@ -9,11 +9,6 @@ use serde_json::ser::{Formatter, Serializer};
 /// Members of a file's first two levels have lines of their own.
 const BROKEN_LEVELS: usize = 2;
 
-/// On one line.
-pub fn line(value: &impl Serialize) -> String {
-    write(value, 0)
-}
-
 /// As a file.
 pub fn file(value: &impl Serialize) -> String {
     write(value, BROKEN_LEVELS) + "\n"
@@ -109,8 +104,8 @@ mod tests {
     #[test]
     fn numbers_have_six_digits_and_no_more() {
         let numbers = [1.0, 0.25, 1_474_437.143, 0.012_345_678, 1e-7, f64::NAN, 0.0];
-        assert_eq!(line(&numbers), "[1,0.25,1474440,0.0123457,0.0000001,null,0]");
-        assert_eq!(line(&526_533_155_u64), "526533155", "counts are exact");
+        assert_eq!(write(&numbers, 0), "[1,0.25,1474440,0.0123457,0.0000001,null,0]");
+        assert_eq!(write(&526_533_155_u64, 0), "526533155", "counts are exact");
     }
 
     #[test]
@@ -119,7 +114,7 @@ mod tests {
         let text =
             "{\n \"a\":[],\n \"b\":[\n  {\"x\":[1,2]},\n  {\"x\":[]}\n ],\n \"c\":\"d\"\n}\n";
         assert_eq!(file(&value), text);
-        assert_eq!(line(&value), text.replace(['\n', ' '], ""));
+        assert_eq!(write(&value, 0), text.replace(['\n', ' '], ""));
         assert_eq!(serde_json::from_str::<serde_json::Value>(text).unwrap(), value);
     }
 }

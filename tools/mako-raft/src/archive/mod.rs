@@ -5,6 +5,22 @@
 //! - `point.rs`: from a time or an entry to the files that a restore reads
 //! - `report.rs`: `list`, `status` and `verify`
 //! - `time.rs`: times as people type and read them
+//!
+//! # Design
+//!
+//! - A chain holds several backups. If each backup began a chain, the increments would have to be
+//!   written twice until it was complete, or a failed backup would leave a gap. The retention
+//!   deletes what precedes a backup, after verifying that backup.
+//! - A chain is one history. Old copies reuse indexes and terms, so the archiver compares the hash
+//!   of the last entry whenever it meets another incarnation. A backup joins the chain only if its
+//!   replica also has a later entry of the chain.
+//! - A backup pins nothing for long. A data directory has a snapshot that its entries continue.
+//!   Only a host with its own files needs a new one, whose entries are kept for a few seconds.
+//! - The names of the files are the index. There is no catalog that a copy could catch in the
+//!   middle of a change.
+//! - The shards of a cluster are cut when they are restored (`src/backup/archive/cluster_cut.rs`).
+//!   Each prefix ends before any opening that another lacks, and before its first release above the
+//!   lowest watermark. The restored shards then seal that epoch as after a crash.
 
 mod arguments;
 mod directory;

@@ -6,6 +6,13 @@
 //! - `routes.rs`: the addresses and sockets of one replica, and the time that an answer takes
 //! - `credentials.rs`: the command's own certificate
 //! - `race.rs`: tries several addresses or replicas
+//!
+//! # Design
+//!
+//! - The table says who the members are, but not how an operator reaches them. An address in the
+//!   files stays in use, since it may be a port forward. It may also lead to a replaced machine,
+//!   which is recognised by the address in its own table.
+//! - Silence proves nothing. A drain treats a replica as down only if its leader misses it too.
 
 mod credentials;
 mod discovery;

@@ -26,6 +26,28 @@
 //!   also pass on the age of their lineage by monotonic clocks, which is a lower bound. The uptime
 //!   of a founder is an upper bound for its own lineage, and it halts only if the two bounds prove
 //!   the order.
+//!
+//! # Histories
+//!
+//! A majority that returns from old copies reuses indexes and even terms within one lineage. Each
+//! replica therefore keeps a table of its last committed terms, with the first index and the
+//! leader's incarnation of each. A table can have gaps, so it also names the terms in which nothing
+//! was committed. The table precedes all entries and snapshots on a link, and replicas whose tables
+//! disagree exchange neither. Inquiries carry the table too, because an old copy refuses links from
+//! members that were added later.
+//!
+//! Copies from before a change of members have a quorum of their own, so having a leader does not
+//! make a history right.
+//!
+//! - A history that has changed its members since the fork never yields. Any other yields to a
+//!   leader. If it has a leader too, that one yields once both have a quorum, which is impossible
+//!   with the same members. Each replica thus needs to know only its own last change, and the rule
+//!   needs no new level.
+//! - Yielding deletes nothing, because either side may have acknowledged logs. The operator can
+//!   choose either.
+//!
+//! The table and the last change have a file of their own, which earlier releases can ignore, so
+//! they do not prevent a rollback.
 
 mod coordinator;
 pub(super) mod evidence;

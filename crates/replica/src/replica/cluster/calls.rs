@@ -3,6 +3,14 @@
 //! A failure counts until an exchange of the same kind and at least the same length succeeds, so a
 //! path that drops only large packets is found too. A replica that has passed leadership on makes
 //! no calls, so failures also expire.
+//!
+//! # Other failures
+//!
+//! - A call that the host gives up, because the other host is slow to read or to answer, counts
+//!   until any call is answered.
+//! - A channel that cannot be opened counts until one is opened.
+//! - Epochs that a host ends with `call_failed` count however many other calls succeed. The alert
+//!   needs three over ten seconds, but the exit status does not wait for them.
 
 use std::collections::BTreeMap;
 

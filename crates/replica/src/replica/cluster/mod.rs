@@ -14,6 +14,31 @@
 //! - `relocation.rs`: where leadership moves if two leaders have no link
 //!
 //! The state in the Raft log is in `types/log_start/timestamps.rs`.
+//!
+//! # Design
+//!
+//! - An opening lists the lineage and the seal of every shard. A shard that has lost data does not
+//!   match them, or has a seal below another's release, and then no leader can compute the next
+//!   opening.
+//! - A planned seal lets the other hosts finish their calls, but only while its leader is heard. A
+//!   call to a dead one would otherwise hold up the next epoch until the pause times out.
+//! - A pause keeps the epoch. The replica promises the fastest clock for its stopped host.
+//! - Every voter keeps a connection to every voter of the other shards, so a new leader gets
+//!   reports at once. Heartbeats on these connections show which links work, and who leads.
+//! - A leader without a link to another leader hands over. The shard with the higher number moves
+//!   first, or both would keep moving. Neither needs a report from the other.
+//! - Each leader judges the calls and replies that it sends, because only the sender's kernel can
+//!   tell lost packets from a slow host. A failure counts only if the other leader reports after
+//!   it, so a crash is not taken for a broken link.
+//! - A running epoch belongs to the incarnations that opened it. Reports name them, so a shard that
+//!   returns from old copies cannot join an epoch that its predecessor has executed.
+//! - A process with an unknown lineage is believed only at a known address. That tells a shard that
+//!   was restored alone from a copy in staging.
+//! - The event loop opens a channel for the host's calls, and then gives its socket away. A call
+//!   therefore wakes only its two threads. Each epoch needs new connections, usually one for each
+//!   partition and direction. They are opened as soon as the other shard has sealed, unless one of
+//!   the two leaders was asked to hand over. Their handshakes overlap the change of epoch, but
+//!   still lengthen a failover or a transfer by their CPU time, and sometimes by round trips.
 
 mod calls;
 mod coordinator;

@@ -22,6 +22,11 @@
 //! - A snapshot that is adopted after a difference is valid by itself. It replaces snapshots that
 //!   the voters need for a restart. An ordinary candidate is void until its adoption commits, so a
 //!   crash at that moment would leave a majority unrecoverable.
+//! - Databases that may have inherited one error are one vote. They cannot outvote a replica that
+//!   has not inherited it, and their agreement does not close the difference once that replica is
+//!   gone.
+//! - What is in doubt replaces only a missing database, and only if nothing confirmed exists. Until
+//!   a check has decided, each replica saves its own snapshots, so the right one survives.
 
 mod context;
 mod coordinator;

@@ -3,6 +3,25 @@
 //! - `judgement.rs`: whether the disk is healthy, and which voters should lead instead. The status,
 //!   the impediments and the reports to the peers all follow from it. Read this first
 //! - `budget.rs`: how much the Raft log may still grow
+//!
+//! # Design
+//!
+//! - A replica has one judgement of its disk. The writer, the readers and the scrubber only report
+//!   measurements. The status, drains and the impediments to leading follow from the judgement,
+//!   which peers exchange.
+//! - Slowness is relative. Every replica times the same small write, the one of `SYNCED`, so that
+//!   loads and roles do not distort the comparison. If all disks are slow, a transfer would gain
+//!   nothing.
+//! - The log stops while the next snapshot still fits, because only compaction frees space. A
+//!   leader proposes, and a follower grants credit for, only a quarter of what is left, since other
+//!   replicas may share the file system. Votes and control entries are exempt, and have segments
+//!   that were allocated in advance.
+//! - A save may need further logs, to end a fragmented log or to advance the watermark. Four
+//!   segments of the reserve are for those. Each attempt gets half of what is left, because its
+//!   replica may hang.
+//! - A watchdog clears `is_leader` while the event loop hangs in a write. The loop makes small
+//!   writes itself on a fast disk. The watchdog cannot know who leads, so it changes nothing else,
+//!   and no log is refused or lost for it.
 
 mod budget;
 mod judgement;

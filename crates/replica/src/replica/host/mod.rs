@@ -17,6 +17,20 @@
 //! - `database.rs`: whether the database is clean, speculative or diverged
 //! - `trust.rs`: its origin, and whether a check has cast doubt on it
 //! - `tenure.rs`, `held_logs.rs`, `undo.rs`: the other rules for a host with a watermark
+//!
+//! # Design
+//!
+//! - One table lists the impediments to leading, such as a missing database or a stuck callback.
+//! - The replica publishes what the host should be doing, instead of sending it commands. A state
+//!   machine compares the latest directive with what the host was last told. A slow callback
+//!   therefore cannot make it carry out a stale resume.
+//! - A pause ends only after its callback has returned, so the replica knows whether the last
+//!   batches were accepted.
+//! - A refused log ends the host's leadership, because the partition's next log would move the
+//!   watermark past it.
+//! - An undo comes before everything that its takeover releases, because later leaders may reuse
+//!   timestamps that were never logged. Anything else that would reach the database first makes the
+//!   replica reload instead (`undo.rs`).
 
 mod context;
 mod coordinator;

@@ -19,6 +19,14 @@
 //!   needs no reload. If it has not seen another leader, it commits neither.
 //! - A follower without a data directory trims only what its leader has dropped, so after an
 //!   election it can serve the same members.
+//! - Only replicas with a complete database hold back compaction, for a limited time. Before the
+//!   leader gives up the last one, it commits further entries to show that its own links are not at
+//!   fault.
+//! - A replica that can be rebuilt in another way trims its log in memory, because touching new
+//!   pages costs more than replicating.
+//! - Held logs count as delivered, and have their own spill file. Otherwise a full Raft log would
+//!   block the entries that release them. Back-pressure cannot bound them either, so a leader
+//!   resorts to a clean stop and then a takeover, and a follower to a snapshot.
 
 pub(super) mod backlog;
 pub(super) mod dispatcher;

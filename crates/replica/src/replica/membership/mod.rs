@@ -29,6 +29,22 @@
 //!   files, because the next leader would otherwise undo the change.
 //! - While the files disagree on the number of processes, a bootstrap needs all of them. A majority
 //!   of three and a majority of five need not overlap.
+//! - A new member joins as a learner, and is promoted once the other voters hold the Raft log up to
+//!   its log start and a majority is keeping up.
+//! - Peers also exchange the table when they connect, and the highest version within a lineage
+//!   wins. Otherwise a replica that missed a change would refuse the new leader, and never receive
+//!   the entries that introduce it.
+//! - Only one voter may be joining or moving. Such a voter counts towards a bootstrap, so with two
+//!   of them a network partition could create a second shard.
+//!
+//! A name replaces the fingerprint as the test of who belongs to a shard, but the fingerprint
+//! remains its id on the wire and on disk, so that an existing shard can gain a name. The order of
+//! the first members is part of the fingerprint, because it gives them their ids, so processes that
+//! disagree about it cannot create a shard.
+//!
+//! A process that its files do not list has neither an id nor a port. A *stand-in*, which is a
+//! replica without storage or links, looks for it in the member table. It answers the status
+//! meanwhile, and reports a failed start as its own failure.
 
 pub(super) mod admission;
 pub(super) mod contacts;

@@ -2,6 +2,13 @@
 //!
 //! The intake counts every log and its receipt until the replica releases them. Receipts, and logs
 //! that wait only for `apply`, are released early if `raft.log_memory_bytes` has space for them.
+//!
+//! # Design
+//!
+//! - Receipts never cause a compaction of the Raft log, but logs that wait for `apply` do.
+//! - Receipts count against the queue until the event loop has taken their logs, so logs of 8 KiB
+//!   or more may exceed `raft.queue_bytes` by up to a sixteenth meanwhile. Receipts and responses
+//!   that the host keeps afterwards are not counted.
 
 use crate::replica::amount::Amount;
 

@@ -1,5 +1,12 @@
 //! Spaces out the syncs of the Raft log if a long round trip hides the wait. Fewer and larger writes
 //! take less CPU time and leave the disk to snapshots. A write after a quiet interval never waits.
+//!
+//! # Design
+//!
+//! - Syncs are spaced out if the round trip is 10 ms or more. The leader leaves 40 % of the round
+//!   trip to its nearest majority between two syncs, at most 20 ms, which the acknowledgements
+//!   hide. A follower's wait adds to the latency, so it leaves 8 % of the round trip to its leader,
+//!   at most 4 ms. A write after a quiet interval, a vote and a batch of 2 MiB never wait.
 
 use raft::eraftpb::EntryType;
 

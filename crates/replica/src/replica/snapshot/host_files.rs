@@ -1,4 +1,14 @@
 //! Tracks a host that keeps its database in its own files.
+//!
+//! # Design
+//!
+//! - The slot that a host finds at its start is only a claim. After a kill it may be in the page
+//!   cache alone, so a snapshot is deleted only once this incarnation has reported its files.
+//! - Slots do not show whether an adoption was loaded. A restart trusts the files only if the Raft
+//!   log begins at the replica's own checkpoint after the adoption. That compaction is brought
+//!   forward and synced, and the snapshot stays until then.
+//! - An import writes a log start at the host's slots, so an empty replica sees a gap and asks for
+//!   a snapshot. An adoption entry would do that too, but a backup erases those.
 
 use std::collections::{BTreeMap, BTreeSet};
 

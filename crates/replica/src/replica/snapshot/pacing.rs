@@ -4,6 +4,22 @@
 //! Each replica advertises its [`Leeway`], or none if something waits for a snapshot. The shard
 //! follows the shortest. A rate is always the remaining work divided by the remaining time, so it
 //! adapts to a change of load, and to a save that took more or less than its share.
+//!
+//! # Rules
+//!
+//! Peers fetch one after another, unless that would take more than half of
+//! `raft.state_bytes_per_s`. A peer loses its turn if it stays below half its rate for about two
+//! seconds.
+//!
+//! The whole shard returns to full speed at once if
+//!
+//! - a rebuild, a backup, a leadership transfer, a check or another command may be waiting;
+//! - a replica leaves or returns during the snapshot, since a rebuild may follow;
+//! - a snapshot is damaged, or a disk would be nearly full at the next checkpoint;
+//! - the next checkpoint comes first, or a replica knows no leader;
+//! - a discarded scan or a failed save is being repeated;
+//! - the saving replica lags, or has no data directory;
+//! - a connected replica does not offer level 11, and so cannot say what it waits for.
 
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::config::Limits;

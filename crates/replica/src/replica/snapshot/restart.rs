@@ -3,6 +3,14 @@
 //! Delivery waits while Raft applies the entries that are known to be committed. That shows how
 //! much a replay would have to do, and whether a check has cast doubt on the snapshot. Nothing has
 //! touched the database by then, so a replay remains possible until the load begins.
+//!
+//! # Reading the log
+//!
+//! The start reads the Raft log once, to verify it. It keeps the last 16 MiB in memory, and an
+//! *outline* of each earlier entry: about 30 to 50 bytes, which say everything except the host's
+//! bytes. Only the entries that the host replays are read again, unless they are among those 16
+//! MiB. Outlines take up to an eighth of `raft.log_memory_bytes` in addition until the entries are
+//! applied, and entries beyond that limit are also read again.
 
 use raft::eraftpb::Entry;
 

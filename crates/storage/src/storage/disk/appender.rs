@@ -3,6 +3,14 @@
 //! A direct write covers whole blocks. It repeats the bytes that its first block already has, as
 //! the page cache does, so a torn write cannot change them. Its last block is padded with zeros.
 //! The kernel drops these blocks from the page cache, so readers need no direct I/O.
+//!
+//! # Design
+//!
+//! - Batches of 32 KiB or more use direct I/O from one huge page, which takes less CPU time than
+//!   filling and dropping the page cache. A write repeats the last partial block, so records stay
+//!   contiguous and readers see no difference. The page cache remains for smaller batches, for
+//!   `raft.durability: os`, for tmpfs, and for file systems that copy on write or refuse direct
+//!   I/O.
 
 use std::io::{self, ErrorKind, IoSlice};
 

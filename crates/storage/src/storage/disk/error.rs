@@ -303,7 +303,7 @@ impl fmt::Display for DiskError {
                 f,
                 "durable log: {} belongs to a log of {found}, but this process is configured with {expected}: an earlier \
                  version wrote the directory with other groups (raft.grouping: partition). Stop the shard and convert one \
-                 replica's directory with `mako-raft convert`: see \"Convert from several groups\" in docs/early-releases.md",
+                 replica's directory with `mako-raft convert`: see \"Convert from several groups\" in docs/upgrading.md",
                 path.display()
             ),
             Self::Format { path, found, expected } => write!(

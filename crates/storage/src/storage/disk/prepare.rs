@@ -7,6 +7,12 @@
 //! The same thread *seals* a full segment: it syncs it while the log continues in the next. It does so
 //! with [`Durability::Os`](super::Durability::Os) too, so that damage to old segments is recognised.
 //! A failure stops the log, because the system may then drop what it has not written.
+//!
+//! # Design
+//!
+//! - A change of segment adds no sync to a commit's wait. One thread makes the next segment durable
+//!   ahead of time, and syncs the full one while the writer syncs the new one. The acknowledgement
+//!   needs both. Another thread removes old segments.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{sync_channel, Receiver, RecvTimeoutError, SyncSender, TryRecvError};

@@ -2,6 +2,41 @@
 //!
 //! Nothing depends on such a snapshot, so it is never advertised as a [`Need`], for which a leader
 //! would eventually pause its host or accept a speculative database.
+//!
+//! # Design
+//!
+//! Snapshots that only shorten a replay are advertised apart from those that a replica needs. They
+//! therefore never lead to a paused leader or a speculative save, even under a leader of an earlier
+//! release.
+//!
+//! - The cost of a replay is sampled. Each tick notes which log callbacks are running, so applying
+//!   a log reads no clock.
+//! - Replicas share the entry at which a snapshot became due. One save serves all, including a
+//!   leader that executes first and so cannot measure a replay.
+//! - That entry stays while its snapshot is saved or fetched, and for a while after slow work. A
+//!   slow save would otherwise be outdated before any peer had fetched it.
+//! - A follower gives up its database last. The snapshot is stored and verified, its peers have had
+//!   time to announce a load of their own, and all apply workers have stopped between two logs.
+//!   Only then are their queues discarded, because a running callback may be waiting for a log in
+//!   one of them.
+//!
+//! # Limits
+//!
+//! A snapshot that shortens a restart is paced to end within a third of its interval. If a fetch
+//! ends much later, the replica skips such snapshots for as long as the fetch took, so a slow link
+//! is free for half of the time. A shortcut runs at full speed. The shard can do without these
+//! snapshots, so they have limits:
+//!
+//! - Only a clean follower saves, or a leader that saves beside delivery. A blocking save is not
+//!   used once it has taken over two seconds, or on a follower that is behind.
+//! - A host with its own files needs only shortcuts. It takes one while its Raft log is complete,
+//!   or if the size of a snapshot is known.
+//! - Replicas whose `raft.level_max` is below 11 are left out, although they save for others.
+//! - This compaction removes no entry that a member lacks, however long it has been away.
+//! - A follower loads only a clean snapshot that no check has put in doubt, while the leader has a
+//!   database and no other replica is loading. Until then it keeps replaying, with its quick
+//!   partitions waiting for the slow ones.
+//! - If the load fails, the follower is a witness until another succeeds.
 
 use std::cmp::Reverse;
 
