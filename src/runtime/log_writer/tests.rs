@@ -185,6 +185,8 @@ fn a_slow_disk_a_large_write_a_membership_and_a_full_segment_are_left_to_the_thr
     writer.write_here(&mut vec![membership_write()]).unwrap();
     let mut written = 0;
     for id in 2..30 {
+        // A slow machine must not end the loop early.
+        (0..100).for_each(|_| writer.pace.took(Duration::from_micros(50)));
         if !writer.suits_here(&[write(id, 500)]) {
             break;
         }
