@@ -56,6 +56,21 @@ fn the_copies_of_a_rebuild_are_deleted_in_an_idle_shard_and_a_restart_needs_none
 }
 
 #[test]
+fn a_host_without_snapshots_keeps_only_committed_logs_in_its_files() -> Checked {
+    let mut world = serving(Plan::fixed(1, &[Disks, HostFiles]))?;
+    for _ in 0..200 {
+        world.run_ms(5)?;
+        for life in world.running(0) {
+            let table = life.host.ledger().unwrap().delivered_table(0);
+            let replay = world.shard_of(life).log.replay(life.lineage, 0, table.slot);
+            assert_eq!(Some(table.state), replay, "p{}", life.machine);
+        }
+    }
+    assert!(world.machines.iter().all(|it| !it.disk().host_files.slots().is_empty()));
+    Ok(())
+}
+
+#[test]
 fn a_snapshot_does_not_lengthen_the_distance_between_checkpoints() -> Checked {
     let mut world = compacted()?;
     world.ask(1, |replica| replica.request_snapshot(false).unwrap());

@@ -210,11 +210,12 @@ impl Ledger {
         self.on_step_down == OnStepDown::Undo
     }
 
-    /// The effect that its own transactions have before they commit.
+    /// The effect that its own transactions have before they commit. Files outlive the process, so
+    /// a host that has them applies only committed logs, whatever it has declared.
     fn speculation(&self, logs: &[LogPrint]) -> Effect {
-        match self.on_step_down {
-            OnStepDown::SavesAsLeader => Effect::NONE,
-            _ => Effect::of(logs),
+        match self.has_files || self.on_step_down == OnStepDown::SavesAsLeader {
+            true => Effect::NONE,
+            false => Effect::of(logs),
         }
     }
 
