@@ -72,7 +72,6 @@ pub fn open_complete(
     data_dir: &Path,
 ) -> Result<DirectorySource, String> {
     let before = holdings(replica)?;
-    let mut failure = None;
     if before.snapshot.is_some() || !before.lacks_snapshot() {
         let opened = open_directory(replica, data_dir, &before);
         let is_complete = opened.as_ref().is_ok_and(|it| !it.holdings().lacks_snapshot());
@@ -80,9 +79,10 @@ pub fn open_complete(
         if is_complete || !holdings(replica)?.lacks_snapshot() {
             return opened;
         }
-        failure = opened.err();
     }
     if let Err(refusal) = replica.take_snapshot() {
+        // Only the directory tells whether it has a snapshot that must not be used, and why.
+        let failure = open_directory(replica, data_dir, &before).err();
         let cause = failure.unwrap_or_else(|| missing_snapshot(before.entries_after));
         return Err(format!("{cause}\nA new snapshot was not taken: {refusal}"));
     }
