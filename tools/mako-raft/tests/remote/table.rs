@@ -54,8 +54,8 @@ const RESCUE: &[Row] = &[
     (Both, "status -f 0.yml", 3, "The shard accepts logs"),
 ];
 /// These contact no replica, except for the archiver. That never exits, and has its own tests.
-const OFFLINE: [&str; 7] =
-    ["archive", "restore", "log", "config", "certs", "convert", "prepare-mako"];
+const OFFLINE: [&str; 8] =
+    ["archive", "restore", "import", "log", "config", "certs", "convert", "prepare-mako"];
 
 fn run_table(scope: Scope, forwards: Forwards) {
     let shards = if scope == Cluster { 2 } else { 1 };
