@@ -41,9 +41,9 @@ test_options=(--test-threads $(($(nproc) + 3)))
 # The ignored tests need root.
 [ "$(id -u)" -ne 0 ] || test_options+=(--include-ignored)
 
-ctest_step() { # NAME DIRECTORY ARGUMENT...
+ctest_step() { # NAME DIRECTORY PARALLEL ARGUMENT...
   # CMake 3.18 has no --test-dir.
-  step "$1" env -C "$2" ctest --output-on-failure --no-tests=error --parallel 2 "${@:3}"
+  step "$1" env -C "$2" ctest --output-on-failure --no-tests=error --parallel "${@:3}"
 }
 
 # Everything is compiled before the tests start, because a build in the background would hold cargo's lock.
@@ -78,7 +78,7 @@ first_tier() {
   build_rust || return
   start_step "C and C++ build" 10 "${with_tools[@]}" build_tests Debug process_test "${targets[@]}"
   rust_tests
-  await_step "C and C++ build" && ctest_step "C and C++ smoke tests" build/debug -R "^($pattern)"
+  await_step "C and C++ build" && ctest_step "C and C++ smoke tests" build/debug 3 -R "^($pattern)"
   await_step "simulator tests"
 }
 
@@ -104,12 +104,12 @@ full_tier() {
   start_step "tests of planted bugs" 19 "${planted_tests[@]}" -- planted mends
   rust_tests
   if await_step "C and C++ build"; then
-    ctest_step "C and C++ tests" build/debug
+    ctest_step "C and C++ tests" build/debug 2
     step demo scripts/demo.sh
   fi
   await_step "tests of planted bugs"
   await_step "simulator tests"
-  await_step "release build" && ctest_step "tests of the release library" build/library \
+  await_step "release build" && ctest_step "tests of the release library" build/library 2 \
     -R '^surface\..*(exported_symbols|c_program|thread_local_destructor|unreplayed)'
 }
 

@@ -7,6 +7,7 @@ long_rust_tests=(
   slow_hosts::a_message_waits_
   pacing::a_database_of_20_gb
   profiles::a_calm_shard
+  profiles::a_seed_always_has_the_same_trace
   profiles::old_members_reach
   profiles::every_rare_situation
   profiles::long_replays_
@@ -14,10 +15,16 @@ long_rust_tests=(
   long_replays::a_wiped_replica_loads_a_current_snapshot_instead_
   long_replays::a_setting_turns_
   cluster::a_host_that_breaks_a_rule_
+  cluster::calls_that_no_move_repairs_
+  cluster::no_shard_has_status_0_while_lost_calls_
+  disks::small_disks_
+  disks::full_disks_are_compacted_
+  lasting_faults::a_leader_that_is_not_clean_stops_
   takeover::seeds_pass_
   takeover::a_cluster_serves_with_any_one_link_
   histories::a_replica_that_contradicts_a_restored_majority_
   repair::an_adopted_snapshot_is_deleted_
+  damage::no_damage_loses_an_acknowledged_log_
   damage::the_same_holds_with_reused_segments
   the_service_is_measured_
   page::the_page_
@@ -42,8 +49,8 @@ smoke_tests='
   surface.hosts_of_earlier_versions_
   surface.a_host_of_.*_finds_what_it_uses headers_ee264b32 headers_3ac14c7c headers_9b1a0a26 headers_32ddbe0b
   surface.dbtest_header_loads_a_snapshot_of_ mako_releases
-  surface.the_example_bank_of_ mako_bank_3ac14c7c mako_bank_9b1a0a26
-  surface.a_timed_dbtest_(ends_and_runs_again|leaves_shards) mako_dbtest mako_dbtest_narrow
+  surface.the_example_bank_of_9b1a0a26 mako_bank_9b1a0a26
+  surface.a_timed_dbtest_(ends_and_runs_again|leaves_shards) mako_dbtest
   surface.shard_class shard_class
   kv_server.(redis_cli_|redis_py_continues_|replies_agree_|nothing_is_served_|nothing_is_executed_after_a_redirect) kv_server
   kv_server.(the_data_of_|a_bad_write_is_found_) kv_server
