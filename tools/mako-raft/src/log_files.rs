@@ -107,7 +107,7 @@ fn rescue(directory: &Path) -> Option<String> {
 /// A backup inside a data directory must not be verified in its place.
 fn has_only_backups(directory: &Path) -> bool {
     let has_no_log = || logged_groups(&RealFiles, directory).is_ok_and(|groups| groups.is_empty());
-    !BackupSet::all_in(directory).is_empty() && has_no_log()
+    BackupSet::all_in(directory).is_ok_and(|sets| !sets.is_empty()) && has_no_log()
 }
 
 /// The part of a log that a restore has written so far looks intact. Only its place gives it away.

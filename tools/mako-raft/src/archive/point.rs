@@ -285,7 +285,12 @@ fn refusal(all: &[Vec<Listing>], usable: &[Vec<Listing>], goal: Goal) -> String 
             let spans = common_spans(usable);
             let before = spans.iter().map(|it| *it.end()).filter(|&it| it < time).max();
             let after = spans.iter().map(|it| *it.start()).filter(|&it| it > time).min();
-            lines.push(format!("The archive has a gap at {}.", time::format(time)));
+            let relation = match (before, after) {
+                (Some(_), None) => "ends before",
+                (None, Some(_)) => "begins after",
+                _ => "has a gap at",
+            };
+            lines.push(format!("The archive {relation} {}.", time::format(time)));
             for (word, nearest) in [("earlier", before), ("later", after)] {
                 let line = |it| format!("The nearest {word} time is --time {}", time::format(it));
                 lines.extend(nearest.map(line));

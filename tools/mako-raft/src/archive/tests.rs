@@ -156,6 +156,11 @@ fn a_restore_stops_at_the_last_confirmation_and_never_in_a_gap() {
     assert_nearest(files.at(11_999), None, Some(12));
     assert_nearest(files.at(20_001), Some(20), Some(40));
     assert_nearest(files.at(50_001), Some(50), None);
+    for (time, words) in [(11_999, "begins after"), (20_001, "has a gap"), (50_001, "ends before")]
+    {
+        let refusal = files.at(time).unwrap_err();
+        assert!(refusal.contains(&format!("The archive {words} ")), "{refusal}");
+    }
     assert_eq!(files.restore(&Point::default()), Ok(500));
 
     let through = |entry| files.restore(&Point { entry: Some(entry), ..Point::default() });

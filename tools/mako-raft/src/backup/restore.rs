@@ -88,7 +88,7 @@ fn open_input(arguments: &Restore, place: Option<&Place>) -> Result<Input, Unfin
     }
     let has_log = || disk::logged_groups(&RealFiles, path).is_ok_and(|groups| !groups.is_empty());
     let (mut note, is_cut_alone) = (String::new(), end.is_some());
-    if !is_file && has_log() && BackupSet::all_in(path).is_empty() {
+    if !is_file && has_log() && BackupSet::all_in(path)?.is_empty() {
         if end.is_none() {
             note +=
                 "It has what that replica knew to be committed, and others may have had more.\n";

@@ -50,16 +50,18 @@ impl<'a> BackupSet<'a> {
     }
 
     /// Every set of which the directory has a file, the lowest epoch first.
-    pub fn all_in(directory: &'a Path) -> Vec<Self> {
-        let files = fs::read_dir(directory).into_iter().flatten().flatten();
+    pub fn all_in(directory: &'a Path) -> Result<Vec<Self>, String> {
+        let files: Vec<_> = fs::read_dir(directory)
+            .and_then(Iterator::collect)
+            .map_err(|error| format!("cannot read {}: {error}", directory.display()))?;
         let epochs: BTreeSet<u64> =
-            files.filter_map(|it| epoch_of(it.file_name().to_str()?)).collect();
-        epochs.into_iter().map(|epoch| Self::new(directory, epoch)).collect()
+            files.iter().filter_map(|it| epoch_of(it.file_name().to_str()?)).collect();
+        Ok(epochs.into_iter().map(|epoch| Self::new(directory, epoch)).collect())
     }
 
     /// The set of this epoch, or else the only one.
     pub fn choose(directory: &'a Path, epoch: Option<u64>) -> Result<Self, Unfinished> {
-        let epochs: Vec<u64> = Self::all_in(directory).iter().map(|it| it.epoch).collect();
+        let epochs: Vec<u64> = Self::all_in(directory)?.iter().map(|it| it.epoch).collect();
         let name = directory.display();
         match (epoch, &epochs[..]) {
             (Some(epoch), _) | (None, &[epoch]) => Ok(Self::new(directory, epoch)),
@@ -167,7 +169,7 @@ fn epoch_of(file_name: &str) -> Option<u64> {
 /// `mako-raft log verify` for a directory with such sets.
 pub fn verify_all(directory: &Path) -> Result<String, Unfinished> {
     let mut problems = Vec::new();
-    for set in BackupSet::all_in(directory) {
+    for set in BackupSet::all_in(directory)? {
         match set.verify() {
             Ok(text) => _ = crate::print(&text),
             Err(problem) => problems.push(problem),
@@ -177,4 +179,20 @@ pub fn verify_all(directory: &Path) -> Result<String, Unfinished> {
         return Ok(String::new());
     }
     Err(problems.join("\n").into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Permissions do not stop root, so a missing directory causes the error.
+    #[test]
+    fn a_directory_that_cannot_be_listed_does_not_pass_for_an_empty_one() {
+        let parent = tempfile::tempdir().unwrap();
+        let directory = parent.path().join("missing");
+        for outcome in [BackupSet::choose(&directory, None).err(), verify_all(&directory).err()] {
+            let Some(Unfinished::Failed(text)) = outcome else { panic!("it did not fail") };
+            assert!(text.starts_with(&format!("cannot read {}: ", directory.display())), "{text}");
+        }
+    }
 }
