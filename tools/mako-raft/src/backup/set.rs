@@ -61,14 +61,15 @@ impl<'a> BackupSet<'a> {
 
     /// The set of this epoch, or else the only one.
     pub fn choose(directory: &'a Path, epoch: Option<u64>) -> Result<Self, Unfinished> {
+        if let Some(epoch) = epoch {
+            return Ok(Self::new(directory, epoch));
+        }
         let epochs: Vec<u64> = Self::all_in(directory)?.iter().map(|it| it.epoch).collect();
         let name = directory.display();
-        match (epoch, &epochs[..]) {
-            (Some(epoch), _) | (None, &[epoch]) => Ok(Self::new(directory, epoch)),
-            (None, []) => {
-                Err(format!("{name} is a directory, and has no backup of a cluster").into())
-            }
-            (None, _) => Err(Unfinished::Arguments(format!(
+        match epochs[..] {
+            [epoch] => Ok(Self::new(directory, epoch)),
+            [] => Err(format!("{name} is a directory, and has no backup of a cluster").into()),
+            _ => Err(Unfinished::Arguments(format!(
                 "{name} has backups of the epochs {epochs:?}; choose one with --epoch"
             ))),
         }
@@ -194,5 +195,6 @@ mod tests {
             let Some(Unfinished::Failed(text)) = outcome else { panic!("it did not fail") };
             assert!(text.starts_with(&format!("cannot read {}: ", directory.display())), "{text}");
         }
+        assert!(BackupSet::choose(&directory, Some(7)).is_ok(), "a given epoch needs no listing");
     }
 }
