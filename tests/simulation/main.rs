@@ -26,6 +26,7 @@ mod profiles;
 mod promises;
 mod recoveries;
 mod regressions;
+mod relays;
 mod retention;
 mod scenarios;
 mod script;

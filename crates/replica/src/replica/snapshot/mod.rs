@@ -10,6 +10,7 @@
 //! - `sources.rs`: what the peers have advertised
 //! - `scheduler.rs`, `saver.rs`: which replica saves, and the save itself
 //! - `transfer/`: sending and fetching, including with peers of an earlier release
+//! - `relay.rs`: the leader fetches for a peer that cannot reach the source
 //! - `pacing.rs`: how fast a routine snapshot is saved and sent, and which peer fetches first
 //! - `recovery.rs`: which snapshots may replace the database
 //! - `restart.rs`: whether a restart loads the stored snapshot, or replays the whole Raft log
@@ -57,6 +58,7 @@ mod loader;
 mod pacing;
 mod policy;
 mod recovery;
+mod relay;
 mod replay_mark;
 mod request;
 mod restart;

@@ -29,6 +29,7 @@ use super::loader::Loader;
 use super::pacing::Pacer;
 use super::policy::Policy;
 use super::recovery::Recovery;
+use super::relay::Relay;
 use super::replay_mark::ReplayMark;
 use super::request::Request;
 use super::restart::Restart;
@@ -53,6 +54,7 @@ pub struct Snapshots {
     pacer: Pacer,
     sender: Sender,
     receiver: Receiver,
+    relay: Relay,
     recovery: Recovery,
     restart: Option<Restart>,
     replay: ReplayView,
@@ -87,6 +89,7 @@ impl Snapshots {
             pacer: Pacer::new(limits),
             sender: Sender::new(limits.state_bytes_per_s),
             receiver: Receiver::default(),
+            relay: Relay::default(),
             recovery: Recovery::default(),
             restart: None,
             replay: ReplayView::default(),
@@ -120,6 +123,7 @@ impl Snapshots {
             pacer: &self.pacer,
             sender: &self.sender,
             receiver: &self.receiver,
+            relay: &self.relay,
             recovery: &self.recovery,
             restart: self.restart.as_ref(),
             replay: &self.replay,

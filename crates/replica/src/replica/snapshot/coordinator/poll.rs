@@ -250,6 +250,7 @@ impl Snapshots {
 
     fn poll_fetch(&mut self, host: &Host, view: &View) {
         self.receiver.poll(view, &mut self.out);
+        self.relay.poll(&self.sources, self.catalog.index(), view);
         let policy = self.policy(host);
         let next = policy.next_fetch(view).or_else(|| policy.replay_fetch(view));
         let index = next.and_then(|(_, wanted)| match wanted {

@@ -196,6 +196,13 @@ impl Policy<'_> {
         self.shortage(view).filter(|_| !is_met && !view.is_stuck && !self.saves_alone(view))
     }
 
+    /// The lowest index of an offered snapshot that the leader fetches for a peer.
+    fn relayed(&self, view: &View) -> Option<LogIndex> {
+        let is_offered = |index: &LogIndex| self.offers(view).any(|id| id.index >= *index);
+        let is_free = || !self.is_store_unknown(view) && !self.loader.is_active();
+        self.relay.wanted().filter(|index| is_offered(index) && is_free())
+    }
+
     /// The transfer to start now.
     pub fn next_fetch(&self, view: &View) -> Option<(ProcessId, Wanted)> {
         if !self.receiver.is_ready(view) || self.saver.basis().is_some() {
@@ -214,14 +221,15 @@ impl Policy<'_> {
                 !is_needed && self.catalog.candidate() != Some(id) && self.adoption.is_none();
             return is_wanted.then_some((adopter, Wanted::Stored(id)));
         }
-        let need = self.shortage(view).filter(|_| !self.holds_candidate())?;
+        let need = self.shortage(view).map(|need| need.index).or_else(|| self.relayed(view));
+        let need = need.filter(|_| !self.holds_candidate())?;
         // A snapshot beyond the local log must not replace one that a restart could use.
         let useful = if self.lacks_usable_snapshot(view) {
             let is_kept = view.is_durable && self.has_restart_point(view);
             let oldest = self.oldest_usable(view).max(self.oldest_obtainable(view));
             oldest..=if is_kept { view.applied } else { LogIndex(u64::MAX) }
         } else {
-            need.index..=view.applied
+            need..=view.applied
         };
         // An adopted snapshot that is already stored becomes usable when the log reaches its adoption.
         let is_new = |id: &SnapshotId| self.catalog.candidate() != Some(*id);
@@ -231,7 +239,7 @@ impl Policy<'_> {
             .resumable()
             .filter(|_| self.receiver.has_data() && self.receiver.withheld().is_none());
         let from_level2 = |attempt| {
-            Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.index.max(view.applied))))
+            Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.max(view.applied))))
         };
         // A peer of level 2 offers nothing, so it gets every other attempt while the offers fail.
         let mut attempt = self.receiver.attempts();

@@ -25,6 +25,7 @@ use super::doubt::Doubt;
 use super::loader::Loader;
 use super::pacing::Pacer;
 use super::recovery::Recovery;
+use super::relay::Relay;
 use super::replay_mark::ReplayMark;
 use super::request::Request;
 use super::restart::Restart;
@@ -52,6 +53,7 @@ pub struct Policy<'a> {
     pub pacer: &'a Pacer,
     pub sender: &'a Sender,
     pub receiver: &'a Receiver,
+    pub relay: &'a Relay,
     pub recovery: &'a Recovery,
     pub restart: Option<&'a Restart>,
     pub replay: &'a ReplayView,
