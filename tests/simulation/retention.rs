@@ -2,13 +2,14 @@
 
 use mako_raft::ids::{Level, ProcessId};
 use mako_raft::replica::output::{Status, WaitsFor};
+use mako_raft::types::members::{MemberChange, MemberRequest};
 
 use crate::script::{bank, compacted, process, seconds_served, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::links::{around, block, both_ways, disconnect, fail, unblock};
-use crate::sim::operator;
-use crate::sim::plan::Feature::{Disks, MixedDisks, SavesAsLeader, SmallLog, Snapshots};
+use crate::sim::operator::{self, members};
+use crate::sim::plan::Feature::{Discovery, Disks, MixedDisks, SavesAsLeader, SmallLog, Snapshots};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
@@ -488,5 +489,35 @@ fn a_new_shard_serves_at_level_0_until_its_last_process_has_offered_level_1() ->
         world.expect("the third votes", |it| process(it, 2).votes())?;
         assert_eq!(status(&world, 0).level, Some(level));
     }
+    Ok(())
+}
+
+#[test]
+fn the_last_other_database_is_not_given_up_for_one_that_is_being_removed() -> Checked {
+    let mut reached = 0;
+    for slow_member_ms in (200..600).step_by(100) {
+        let mut plan = Plan::fixed(0, &[Snapshots, SavesAsLeader, Discovery]);
+        (plan.latency_us, plan.timing.tick_ms) = ((100_000, 100_000), 20);
+        (plan.timing.election_ms, plan.timing.slow_member_ms) = (1_000, slow_member_ms);
+        (plan.limits.log_memory_bytes, plan.load.log_bytes) = (32 << 10, 2_000);
+        plan.load.gap_us = 100_000;
+        let mut world = serving(plan)?;
+        world.with(1, |threads, _| threads.applier.set_blocked(0, true));
+        let change = MemberChange::Remove(world.machines[2].name.clone());
+        let request = MemberRequest { id: 1, change };
+        let is_awaited = |it: &World| status(it, 0).droppable <= status(it, 1).delivered;
+        for _ in 0..200 {
+            if !status(&world, 0).changing_members {
+                members::repeat(&mut world, 0, &request);
+                world.run_ms(10)?;
+            }
+        }
+        if status(&world, 0).changing_members && is_awaited(&world) {
+            reached += usize::from(status(&world, 0).waits_for != WaitsFor::Nothing);
+            step_until(&mut world, 1_000, |it| status(it, 0).voters.len() == 2);
+            assert!(is_awaited(&world), "slow_member_ms: {slow_member_ms}");
+        }
+    }
+    assert!(reached > 0, "the leader never waited for it during the removal");
     Ok(())
 }

@@ -96,6 +96,9 @@ impl Followers<'_> {
         };
         let has_stopped = peer.progress.stopped_ms(self.view.now) >= self.view.election_ms;
         let is_learner = !self.view.config.voters.contains(&member.process);
+        // The pending change may be its removal, which nothing can withdraw.
+        let may_be_removed = !node.may_change_members()
+            && (is_learner || self.view.registry.is_leaving(member.process));
         Some(Standpoint {
             member: member.id,
             has,
@@ -112,6 +115,7 @@ impl Followers<'_> {
             // Its log is unknown until it has acknowledged anything to this leader.
             could_lead: in_reach
                 && votes
+                && !may_be_removed
                 && report.is_some_and(|it| it.delivered >= peer.progress.log_start())
                 && !is_witness
                 // An advert arrives at once, and the next report only with a heartbeat.
