@@ -40,6 +40,8 @@ struct Books {
     undecided: VecDeque<(LogPrint, u64)>,
     slots: u64,
     last_foreign: u64,
+    /// The last of `slots` was open at a log start, and nothing has been delivered since.
+    ends_with_open_log: bool,
     queued_bytes: usize,
 }
 
@@ -100,7 +102,18 @@ impl Account {
     /// The host has loaded all logs through this slot.
     pub fn continue_after(&mut self, partition: usize, slot: u64) {
         let books = &mut self.partitions[partition];
-        (books.slots, books.last_foreign) = (slot, slot);
+        (books.slots, books.last_foreign, books.ends_with_open_log) = (slot, slot, false);
+    }
+
+    /// Delivery continues after the log that is open at a log start, which the host's files have.
+    pub fn skip_open_log(&mut self, partition: usize) {
+        self.partitions[partition].ends_with_open_log = true;
+    }
+
+    /// Whether a new term has discarded that log, so that the one in the files is handed over whole.
+    pub fn replaces_open_log(&mut self, partition: usize, first_slot: u64) -> bool {
+        let books = &mut self.partitions[partition];
+        std::mem::take(&mut books.ends_with_open_log) && first_slot == books.slots
     }
 
     /// Returns when the last of the logs was accepted here, or 0.

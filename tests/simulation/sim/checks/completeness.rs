@@ -204,6 +204,9 @@ pub(super) fn skip_logs_in_files(life: &mut Process) {
         if last_slot.0 > life.account().slots(partition) {
             life.threads.intakes.account.continue_after(partition, last_slot.0);
             life.threads.applier.skip_through(partition, last_slot);
+            if stream.open.is_some() {
+                life.threads.intakes.account.skip_open_log(partition);
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The work items and the events of a turn, and the state that it leaves.
 
-use mako_raft::ids::{PartitionId, ProcessId};
+use mako_raft::ids::{PartitionId, ProcessId, Slot};
 use mako_raft::replica::milestone::Milestone;
 use mako_raft::replica::output::{Delivery, Event, Gate, Leadership, Outputs, Role, WorkItem};
 use mako_raft::types::snapshot::SnapshotTask;
@@ -88,6 +88,9 @@ fn deliver(
     let contents = Contents::of(&delivery.body, life.host.bank().is_some())?;
     let (partition, slot, logs) =
         (position(delivery.partition), delivery.first_slot.0, &contents.prints);
+    if life.threads.intakes.account.replaces_open_log(partition, slot) {
+        life.continue_after(partition, Slot(slot - 1));
+    }
     let (threads, is_own) = (&mut life.threads, delivery.executed_here);
     let account = &mut threads.intakes.account;
     let accepted_us = account.deliver(partition, delivery, logs)?;

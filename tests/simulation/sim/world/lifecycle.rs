@@ -135,6 +135,9 @@ impl World {
             for stream in &start.streams {
                 let slot = stream.required_slot().min(files.slot(stream.partition));
                 process.continue_after(position(stream.partition), slot);
+                if slot > stream.last_slot {
+                    process.threads.intakes.account.skip_open_log(position(stream.partition));
+                }
             }
         }
         machine.process = Some(life);

@@ -650,6 +650,17 @@ mod tests {
     }
 
     #[test]
+    fn a_log_that_is_open_at_a_log_start_leaves_its_slot_to_the_next_term() {
+        let mut leader = Applier::new();
+        leader.apply(1, &fragments(THERE, P, &[5; 8], 4).next().unwrap());
+        let mut follower = Applier { index: leader.index, ..Applier::new() };
+        follower.streams.host_has(P, Slot(1));
+        follower.streams.restart(&start_behind(&leader, 1));
+        let next = follower.apply(2, &logs(THERE, P, &[b"a"]));
+        assert_eq!(next.map(|it| it.first_slot), Some(Slot(1)));
+    }
+
+    #[test]
     fn partitions_that_the_host_has_no_site_for_are_counted() {
         let mut a = Applier { streams: Streams::new(&[P, PartitionId(1)], &[P]), index: 0 };
         assert!(a.apply(1, &logs(HERE, PartitionId(1), &[b"x"])).is_none());
