@@ -48,6 +48,7 @@ impl Snapshots {
         }
         self.poll_shortcut(host, view);
         self.successor.take_if(|_| !view.is_leader() || view.is_retired);
+        self.level2.set_wanted(self.policy(host).asks_level2_followers(view), view);
         self.level2.poll((&self.saver, &self.catalog), &mut self.sender, view, &mut self.out);
         self.set_paces(view);
         self.sender.poll(view, &mut self.out);

@@ -19,6 +19,8 @@ use crate::replica::snapshot::sources::take_turns;
 
 /// A peer without a source repeats its request more often than this.
 const ASK_INTERVAL_MS_MAX: u64 = 2_000;
+/// A replica that needs a snapshot has asked every peer of level 2 within this time.
+const REFUSED_MS: u64 = 5_000;
 
 #[derive(Debug)]
 struct Ask {
@@ -37,6 +39,8 @@ pub struct Level2Peers {
     asks: BTreeMap<ProcessId, Ask>,
     /// The first and the last request of an uninterrupted series.
     series: Option<(Time, Time)>,
+    /// Since when some replica has been looking for a source without interruption.
+    wanted_since: Option<Time>,
 }
 
 impl Level2Peers {
@@ -51,6 +55,22 @@ impl Level2Peers {
         self.sources.iter().copied().filter(|&process| Some(process) != view.leader)
     }
 
+    /// `is_wanted`: a replica of this release is looking for a source.
+    pub fn set_wanted(&mut self, is_wanted: bool, view: &View) {
+        let is_asked = self.running_series(view).is_some();
+        self.wanted_since = self.wanted_since.or(Some(view.now)).filter(|_| is_wanted || is_asked);
+    }
+
+    /// The followers do not say whether they can save, so they count until they fail to.
+    pub fn source_count(&self, view: &View) -> usize {
+        let have_refused = self.wanted_since.is_some_and(|at| view.ms_since(at) >= REFUSED_MS);
+        self.followers(view).filter(|_| !have_refused).count()
+    }
+
+    fn running_series(&self, view: &View) -> Option<(Time, Time)> {
+        self.series.filter(|&(_, last)| view.ms_since(last) < ASK_INTERVAL_MS_MAX)
+    }
+
     /// Picks none until the peers of this release have had time to connect and advertise.
     pub fn pick(&self, attempt: u32, view: &View) -> Option<ProcessId> {
         let has_settled = view.ms_since(self.sources_since) >= SETTLE_MS;
@@ -60,8 +80,7 @@ impl Level2Peers {
     /// Records a request. Returns for how many milliseconds peers have kept asking.
     pub fn asked(&mut self, from: ProcessId, number: u64, min_index: LogIndex, view: &View) -> u64 {
         self.asks.insert(from, Ask { number, min_index, announced: None });
-        let series = self.series.filter(|&(_, last)| view.ms_since(last) < ASK_INTERVAL_MS_MAX);
-        let first = series.map_or(view.now, |(first, _)| first);
+        let first = self.running_series(view).map_or(view.now, |(first, _)| first);
         self.series = Some((first, view.now));
         view.ms_since(first)
     }
