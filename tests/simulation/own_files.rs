@@ -138,3 +138,21 @@ fn an_empty_replica_loads_a_snapshot_instead_of_a_long_replay() -> Checked {
     assert_eq!(entries_after(&world, 0), 0);
     Ok(())
 }
+
+#[test]
+fn a_replica_that_is_replaced_again_and_again_does_not_keep_its_source_from_compacting() -> Checked
+{
+    let mut world = compacted()?;
+    world.cx.plan.limits.fetched_bytes_per_ms = 8;
+    let mut rebuild = |times| {
+        for _ in 0..times {
+            replace(&mut world, 2);
+            world.run_ms(3_000)?;
+        }
+        Ok::<_, Violation>((entries_after(&world, 1), status(&world, 1).commit.0))
+    };
+    let (_, end) = rebuild(1)?;
+    let (start, _) = rebuild(10)?;
+    assert!(start > end, "its log still starts at entry {start}");
+    Ok(())
+}

@@ -258,6 +258,8 @@ pub struct Limits {
     pub state_bytes_per_s: u64,
     /// The lowest rate to which a routine save or transfer is slowed. `None`: nothing is paced.
     pub paced_bytes_per_s_min: Option<u64>,
+    /// The rate at which entries are assumed to arrive from a peer in another region.
+    pub fetched_bytes_per_ms: u64,
     /// Once the log on disk is so much longer than the host's database there, another one is saved and the log is cut.
     pub log_disk_bytes: u64,
     /// A restart that could replay the Raft log loads the stored snapshot instead if that saves so many bytes. `None`: never.
@@ -325,6 +327,7 @@ impl Default for Limits {
             committed_bytes: 2 << 20,
             state_bytes_per_s: 256 << 20,
             paced_bytes_per_s_min: Some(16 << 20),
+            fetched_bytes_per_ms: 64_000,
             log_disk_bytes: 4 << 30,
             restart_savings_bytes: Some(1 << 20),
             long_replay_ms: Some(LONG_REPLAY_MS),

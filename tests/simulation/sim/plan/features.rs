@@ -139,6 +139,10 @@ table! {
                 let least = if plan.features.has_any(&[Cluster, HeavyLoad]) { 32 << 10 } else { 16 << 10 };
                 plan.limits.log_memory_bytes = random.pick(&[least, least, 3 * least]);
                 plan.limits.log_disk_bytes = random.scale(6 << 10, 48 << 10);
+                // This rate bounds how long repeated rebuilds keep the log after a temporary snapshot.
+                if plan.features.has(HostFiles) {
+                    plan.limits.fetched_bytes_per_ms = plan.limits.log_disk_bytes / 1_000;
+                }
             }),
         Trimming "trimming" =>
             often(500).apply(|plan, random| plan.limits.log_tail_bytes = random.pick(&[0, 2 << 10])),

@@ -242,6 +242,7 @@ impl Replica {
             processed: self.dispatcher.processed_index(),
             entries_after,
             entry_bytes: node.map_or(0, |node| node.log().average_entry_bytes()),
+            fetched_bytes_per_ms: self.config.limits.fetched_bytes_per_ms,
             cursor: self.dispatcher.backlog().is_active().then(|| streams.applied()),
             has_gap: !streams.is_complete(),
             is_host_ahead: streams.is_host_ahead(),

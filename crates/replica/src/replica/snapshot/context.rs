@@ -62,6 +62,8 @@ pub struct View {
     pub entries_after: LogIndex,
     /// The average size of the entries in memory.
     pub entry_bytes: u64,
+    /// See [`Limits`](crate::replica::config::Limits).
+    pub fetched_bytes_per_ms: u64,
     /// The last entry handed to the apply workers, if later ones wait in the backlog.
     pub cursor: Option<LogIndex>,
     /// The apply workers have delivered everything that the entries up to this one release.

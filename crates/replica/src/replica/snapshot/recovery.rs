@@ -7,8 +7,6 @@ use crate::types::snapshot::{Advert, DatabaseState, Epoch, OnStepDown, SnapshotI
 use super::context::View;
 use super::sources::{can_provide, can_save, can_save_reliably, Sources};
 
-/// The rate at which entries arrive from a peer in another region.
-const FETCHED_BYTES_PER_MS: u64 = 64_000;
 /// A save disturbs a replica, so it is assumed to cost at least this much.
 const SAVE_MS_MIN: u64 = 5_000;
 
@@ -123,7 +121,7 @@ impl Recovery {
         let savers =
             sources.all().filter(|(_, its)| its.database == DatabaseState::Clean && can_save(its));
         let Some(save_ms) = savers.map(|(_, its)| its.last_save_ms).max() else { return available };
-        let bytes = save_ms.max(SAVE_MS_MIN).saturating_mul(FETCHED_BYTES_PER_MS);
+        let bytes = save_ms.max(SAVE_MS_MIN).saturating_mul(view.fetched_bytes_per_ms);
         available
             .max(LogIndex(view.entries_after.0.saturating_sub(bytes / view.entry_bytes.max(1))))
     }

@@ -9,6 +9,7 @@ mod scanning;
 mod transfer;
 
 use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term, Time};
+use crate::replica::config::Limits;
 use crate::replica::log_start::{LogStart, StreamStart};
 
 use super::context::{Action, Actions, View};
@@ -24,6 +25,7 @@ fn at(ms: u64) -> View {
         leader: Some(LEADER),
         applied: LogIndex(100),
         has_all_partitions: true,
+        fetched_bytes_per_ms: Limits::default().fetched_bytes_per_ms,
         ..View::default()
     }
 }
