@@ -7,6 +7,7 @@ use crate::script::{bank, process, seconds_served, status};
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
+use crate::sim::faults::links::{around, block, unblock};
 use crate::sim::operator::{self, status as verdict};
 use crate::sim::plan::Feature::{Disks, Snapshots};
 use crate::sim::plan::Plan;
@@ -232,5 +233,27 @@ fn damage_that_a_read_for_a_follower_meets_is_reported_at_once() -> Checked {
     assert!(
         verdict::problem(&world, 0).contains("damaged disk") && !verdict::allows_stop(&world, 1)
     );
+    Ok(())
+}
+
+/// The new leader cannot save before its first commit, which needs those followers.
+#[test]
+fn followers_whose_disks_fill_while_they_catch_up_save_for_themselves() -> Checked {
+    for voters in [3, 5] {
+        let features = Plan::fixed(0, &[Disks, Snapshots]).features;
+        let mut world = deployed(Plan { voters, features, ..busy_bank(0) })?;
+        let (behind, lost): (&[_], &[_]) =
+            if voters == 3 { (&[1], &[0]) } else { (&[1, 3], &[0, 4]) };
+        let paths = around(&world, behind);
+        block(&mut world, &paths);
+        world.run_ms(2_000)?;
+        limit_space(&mut world, behind, Some(20));
+        lost.iter().for_each(|&it| world.kill(it, "crash"));
+        unblock(&mut world, &paths);
+        world.await_within("the shard serves", 30_000, |it| {
+            it.executing(0).map(drop).ok_or_else(|| it.summary())
+        })?;
+        assert!(status(&world, 1).snapshot.counters.saves > 0);
+    }
     Ok(())
 }

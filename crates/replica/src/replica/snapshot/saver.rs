@@ -238,11 +238,14 @@ impl Saver {
         });
     }
 
-    /// Lets the pending save start at the last applied entry, if it has waited in vain for a later one.
+    pub fn has_waited_in_vain(&self, view: &View) -> bool {
+        self.save.as_ref().is_some_and(|save| view.ms_since(save.since) >= PENDING_MS)
+    }
+
+    /// Lets the pending save start at the last applied entry, if it is waiting for a later one.
     pub fn lower_target(&mut self, view: &View) {
         let Some(save) = &mut self.save else { return };
-        let is_behind = matches!(save.stage, Stage::Pending(index) if view.applied < index);
-        if is_behind && view.ms_since(save.since) >= PENDING_MS {
+        if matches!(save.stage, Stage::Pending(index) if view.applied < index) {
             (save.stage, save.since) = (Stage::Pending(view.applied), view.now);
         }
     }

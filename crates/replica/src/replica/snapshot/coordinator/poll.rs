@@ -382,7 +382,10 @@ impl Snapshots {
         let newest_elsewhere = self.sources.snapshots().map(|id| id.index).max();
         // If the only source lags for good, its snapshots still let the others compact.
         let is_newest = Some(view.applied) > newest_elsewhere.max(self.catalog.index());
-        if is_newest && !self.sources.any(can_save_reliably) {
+        let is_only_source = is_newest && !self.sources.any(can_save_reliably);
+        if is_only_source && self.saver.has_waited_in_vain(view)
+            || self.policy(host).must_free_own_disk(view)
+        {
             self.saver.lower_target(view);
         }
         self.saver.poll(newest_elsewhere, view, &mut self.out);

@@ -73,10 +73,7 @@ impl Policy<'_> {
         if let Some(need) = self.saves_alone(view).then(own_need).flatten() {
             return Some((need.index, SaveAbility::WithPause));
         }
-        // The others have gone on without this replica, so it cannot reach their snapshots.
-        let is_outrun = || self.sources.snapshots().any(|id| id.index > view.applied);
-        if let Some(index) = view.compaction_need.filter(|_| view.is_short_of_space && is_outrun())
-        {
+        if let Some(index) = view.compaction_need.filter(|_| self.must_free_own_disk(view)) {
             return Some((index, SaveAbility::Now));
         }
         // Until a save has succeeded again, this replica does not count as a source.
@@ -84,6 +81,23 @@ impl Policy<'_> {
             && view.leader.is_some()
             && !self.sources.any(|its| its.saving.is_some());
         is_due.then_some((view.applied, SaveAbility::Now))
+    }
+
+    /// The disk is full, and no peer will provide a snapshot that lets this replica compact.
+    pub fn must_free_own_disk(&self, view: &View) -> bool {
+        let Some(index) = view.compaction_need.filter(|_| view.is_short_of_space) else {
+            return false;
+        };
+        let newest = self.sources.snapshots().map(|id| id.index).max();
+        // The others have gone on without this replica, so it cannot reach their snapshots.
+        let is_outrun = newest > Some(view.applied);
+        // The leader asks no follower that has stopped, and cannot save before its first commit.
+        let may_begin = |its: &Advert| its.ability == SaveAbility::Now || its.saving.is_some();
+        let is_passed_over = !view.is_leader()
+            && newest < Some(index)
+            && self.sources.saves().next().is_none()
+            && (view.is_space_overdue || !self.sources.any(may_begin));
+        is_outrun || is_passed_over
     }
 
     /// The connected replicas, including this one, whose last save has failed and will be repeated.
