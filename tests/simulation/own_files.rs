@@ -6,6 +6,7 @@ use mako_raft::types::snapshot::DatabaseState;
 use crate::script::{process, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
+use crate::sim::faults::links::{block, disconnect, unblock};
 use crate::sim::operator::{self, import, status::is_zero};
 use crate::sim::plan::Feature::{Batches, Discovery, Disks, HostFiles, SavesAsLeader, Snapshots};
 use crate::sim::plan::Plan;
@@ -154,5 +155,26 @@ fn a_replica_that_is_replaced_again_and_again_does_not_keep_its_source_from_comp
     let (_, end) = rebuild(1)?;
     let (start, _) = rebuild(10)?;
     assert!(start > end, "its log still starts at entry {start}");
+    Ok(())
+}
+
+/// Its last advert shows the backlog of a save, which would excuse a lag.
+#[test]
+fn a_saving_follower_stops_counting_as_soon_as_it_is_sent_a_log_start() -> Checked {
+    let mut plan = Plan { latency_us: (25_000, 25_000), ..plan() };
+    (plan.limits.log_disk_bytes, plan.timing.slow_member_ms) = (4 << 10, 300);
+    (plan.load.gap_us, plan.load.log_bytes, plan.timing.election_ms) = (20_000, 1_000, 1_000);
+    let mut world = serving(plan)?;
+    world.cx.plan.table_us = 10_000_000;
+    assert!(operator::request_snapshot(&mut world, 2)?);
+    step_until(&mut world, 10_000, |it| status(it, 2).snapshot.backlog_entries > 0);
+    world.run_ms(100)?;
+    block(&mut world, &[(0, 2)]);
+    step_until(&mut world, 10_000, |it| entries_after(it, 0) > status(it, 2).last.0 + 100);
+    disconnect(&mut world, &[(0, 2)]);
+    unblock(&mut world, &[(0, 2)]);
+    step_until(&mut world, 1_000, |it| status(it, 2).is_witness);
+    let voters = status(&world, 0).assessment.expect("it leads").voters;
+    assert!(voters[2].shortfall.is_some(), "{voters:?}");
     Ok(())
 }

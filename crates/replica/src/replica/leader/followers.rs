@@ -444,7 +444,7 @@ impl Followers<'_> {
                 _ => Replication::Behind,
             },
             is_replaying: !has_replayed && !is_delayed_by_save
-                || report.delivered < self.sources.adopted_at(),
+                || report.delivered < self.sources.adopted_at().max(peer.progress.log_start()),
             awaits_reload: self.database.reloads_after_step_down()
                 && health.database == DatabaseState::Speculative
                 && !advert.is_some_and(keeps_database),
