@@ -1,6 +1,7 @@
 //! Several shards of the bank, with transfers between them.
 
 use mako_raft::ids::Level;
+use mako_raft::replica::output::WaitsFor;
 use mako_raft::shard::report::ClusterState;
 use mako_raft::types::cluster::{Exchange, Traffic};
 
@@ -314,6 +315,24 @@ pub fn transfer_behind_long_queues(seed: u64) -> Checked {
     ensure(world.count(Count::Lost) == lost, "a transfer loses nothing", String::new)?;
     assert!(world.now() - began_us > 1_000_000, "the queues were not full");
     Ok(())
+}
+
+#[test]
+fn a_transfer_loses_nothing_while_the_leader_waits_for_a_slow_member() -> Checked {
+    let mut plan = bank(0, &[Feature::Cluster, Feature::Undo, Feature::SmallLog]);
+    (plan.shards, plan.timing.pause_timeout_ms, plan.timing.slow_member_ms) = (2, 300, 1_500);
+    (plan.load.gap_us, plan.limits.log_memory_bytes) = (20_000, 64 << 10);
+    (plan.limits.outbox_bytes, plan.limits.queue_bytes) = (32 << 10, 32 << 10);
+    let mut world = serving(plan)?;
+    world.run_ms(3_000)?;
+    assert_eq!([0, 1].map(|it| world.executing(it)), [Some(0), Some(3)]);
+    world.with(5, |threads, _| threads.applier.set_blocked(0, true));
+    step_until(&mut world, 10_000, |it| status(it, 3).waits_for == WaitsFor::SlowMember);
+    world.run_ms(500)?;
+    let lost = world.count(Count::Lost);
+    operator::prefer(&mut world, 0, Some(1));
+    world.expect("leadership moves", |it| it.executing(0) == Some(1))?;
+    ensure(world.count(Count::Lost) == lost, "a transfer loses nothing", String::new)
 }
 
 #[test]

@@ -427,6 +427,10 @@ impl Host {
         self.pause.log_taken(now);
     }
 
+    pub fn extend_pause_for_member(&mut self, now: Time) {
+        self.pause.held_up_by_member(now);
+    }
+
     /// Begins or ends a pause, and returns a warning if it has timed out. `is_requested`: a transfer,
     /// an adoption, a check or a seal is ready to continue once the host is paused.
     pub fn poll_pause(&mut self, is_requested: bool, view: &View) -> Option<String> {

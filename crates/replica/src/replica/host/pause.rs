@@ -175,7 +175,15 @@ impl Pause {
         }
     }
 
-    /// When a queued log last restarted the timeout of the pause that is under way.
+    /// The leader proposes nothing while it waits for a slow member, and that wait has its own limit.
+    pub(super) fn held_up_by_member(&mut self, now: Time) {
+        self.log_taken(now);
+        if self.awaits_clean_stop() && now.millis_since(self.requested_at) < DRAIN_MS_MAX {
+            self.stage = Stage::Committing(now);
+        }
+    }
+
+    /// When a queued log or a slow member last restarted the timeout of the pause that is under way.
     pub fn restarted_at(&self) -> Option<Time> {
         match self.stage {
             Stage::Requested(at) | Stage::Committing(at) if at > self.requested_at => Some(at),

@@ -7,7 +7,7 @@ use crate::replica::logs::history::{self, Retained};
 use crate::replica::logs::memory::Usage;
 use crate::replica::logs::retention::Rule;
 use crate::replica::logs::trimming::OwnNeeds;
-use crate::replica::output::Severity;
+use crate::replica::output::{Severity, WaitsFor};
 
 impl Replica {
     /// Called on each tick of a member.
@@ -23,6 +23,9 @@ impl Replica {
         self.decide_retention();
         self.evict_entries();
         self.trim_log();
+        if self.host.pause().is_active() && self.waits_for() == WaitsFor::SlowMember {
+            self.host.extend_pause_for_member(self.clock.moment());
+        }
         if let Some(node) = self.phase.node() {
             self.dispatcher.tick(node, self.clock.last_tick());
         }
