@@ -238,7 +238,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "pause_timeout_ms",
         default: "5000",
-        about: "How long a pause of the host may take before the leadership transfer or the save is cancelled. With a watermark, this includes the commit of its last transactions. It restarts while queued logs drain, for up to 20 s.",
+        about: "How long a pause of the host may take before the leadership transfer or the save is cancelled. With a watermark, this includes the commit of its last transactions. Queued logs or a slow member extend it by up to 20 s.",
         kind: Kind::Time { min: 1, max: HOUR_MS, field: |settings| &mut settings.pause_timeout_ms },
     },
     Key {
