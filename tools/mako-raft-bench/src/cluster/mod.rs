@@ -30,6 +30,7 @@ pub struct Cluster {
     /// In the order of the configuration; the first leads.
     pub replicas: Vec<ReplicaProcess>,
     scratch: Scratch,
+    _ports: shard_file::Ports,
 }
 
 impl Cluster {
@@ -43,12 +44,12 @@ impl Cluster {
         settings: &[(&str, String)],
         command: impl Fn(&Path, &str) -> Command,
     ) -> Result<Self, String> {
-        let (file, text) =
-            (scratch.path().join("shard.yml"), shard_file::text(partitions, settings)?);
+        let ports = shard_file::Ports::claim(partitions)?;
+        let (file, text) = (scratch.path().join("shard.yml"), shard_file::text(&ports, settings));
         std::fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
         let start = |name| ReplicaProcess::start(command(&file, name), name, scratch.path());
         let replicas = PROCESSES.into_iter().map(start).collect::<Result<_, _>>()?;
-        Ok(Self { replicas, scratch })
+        Ok(Self { replicas, scratch, _ports: ports })
     }
 
     /// Starts them with the program `node`, and waits until the designated one leads.

@@ -1,7 +1,7 @@
 //! The configuration of a shard of three processes on loopback.
 
 use std::fmt::Write;
-use std::net::TcpListener;
+use std::net::{TcpListener, UdpSocket};
 
 /// The processes; the first is the designated one.
 pub const PROCESSES: [&str; 3] = ["localhost", "p1", "p2"];
@@ -9,29 +9,38 @@ pub const PROCESSES: [&str; 3] = ["localhost", "p1", "p2"];
 const FIRST_PORT: u16 = 21_000;
 const LAST_PORT: u16 = 29_000;
 
-/// A range of ports of which the three that are listened on are free now.
-fn free_ports(partitions: u16) -> Result<u16, String> {
-    let spread = (std::process::id() as u16).wrapping_mul(97) % 1_000;
-    let step = 3 * partitions + 3;
-    let bases =
-        (0..).map(|try_| FIRST_PORT + spread + try_ * step).take_while(|&base| base < LAST_PORT);
-    for base in bases {
-        let is_free = |k: u16| TcpListener::bind(("127.0.0.1", base + k * partitions)).is_ok();
-        if (0..3).all(is_free) {
-            return Ok(base);
-        }
+/// A range of ports, of which the three that are listened on are kept from other benchmarks.
+pub struct Ports {
+    base: u16,
+    partitions: u16,
+    /// The replicas listen only later. Until this is dropped, a UDP socket marks each port as taken.
+    _claims: Vec<UdpSocket>,
+}
+
+impl Ports {
+    /// # Errors
+    /// No ports are free.
+    pub fn claim(partitions: u32) -> Result<Self, String> {
+        let partitions = u16::try_from(partitions)
+            .map_err(|_| format!("{partitions} partitions are too many"))?;
+        let spread = (std::process::id() as u16).wrapping_mul(97) % 1_000;
+        let step = 3 * partitions + 3;
+        let claim = |port: u16| {
+            let address = ("127.0.0.1", port);
+            UdpSocket::bind(address).ok().filter(|_| TcpListener::bind(address).is_ok())
+        };
+        let bases = (0..).map(|attempt| FIRST_PORT + spread + attempt * step);
+        let free = bases.take_while(|&base| base < LAST_PORT).find_map(|base| {
+            let claims = (0..3).map(|k| claim(base + k * partitions)).collect::<Option<_>>()?;
+            Some(Self { base, partitions, _claims: claims })
+        });
+        free.ok_or(format!("cannot find three free ports between {FIRST_PORT} and {LAST_PORT}"))
     }
-    Err(format!("cannot find three free ports between {FIRST_PORT} and {LAST_PORT}"))
 }
 
 /// The text of the file: a row per partition, a column per process, and settings for `raft`.
-///
-/// # Errors
-/// No ports are free.
-pub fn text(partitions: u32, settings: &[(&str, String)]) -> Result<String, String> {
-    let count =
-        u16::try_from(partitions).map_err(|_| format!("{partitions} partitions are too many"))?;
-    let base = free_ports(count)?;
+pub fn text(ports: &Ports, settings: &[(&str, String)]) -> String {
+    let (base, count) = (ports.base, ports.partitions);
     let (mut rows, mut sites) = (String::new(), String::new());
     for row in 0..count {
         let site = |column: u16| format!("s{}x{row}", column + 1);
@@ -52,5 +61,16 @@ pub fn text(partitions: u32, settings: &[(&str, String)]) -> Result<String, Stri
             let _ = writeln!(text, "  {key}: {value}");
         }
     }
-    Ok(text)
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ports_are_not_chosen_again_before_their_replicas_listen() {
+        let (first, second) = (Ports::claim(2).unwrap(), Ports::claim(2).unwrap());
+        assert_ne!(first.base, second.base);
+    }
 }
