@@ -198,7 +198,13 @@ impl Policy<'_> {
 
     /// The lowest index of an offered snapshot that the leader fetches for a peer.
     fn relayed(&self, view: &View) -> Option<LogIndex> {
-        let is_offered = |index: &LogIndex| self.offers(view).any(|id| id.index >= *index);
+        // A futile attempt would stall the leader's own link to that source.
+        let is_offered = |index: &LogIndex| {
+            let mut sources = self.sources.for_scheduling(self.receiver.silent_sources(view), view);
+            sources.any(|(_, its)| {
+                self.doubt().confirmed_offer(&its).is_some_and(|it| it.index >= *index)
+            })
+        };
         let is_free = || !self.is_store_unknown(view) && !self.loader.is_active();
         self.relay.wanted().filter(|index| is_offered(index) && is_free())
     }
