@@ -113,10 +113,15 @@ fn tend(world: &mut World, number: usize) {
             blank() <= world.voters(number).len() / 2
                 || shard.is_moving && !tolerance::may_bootstrap(world, life)
         };
+        // In a planned run, the operator restarts one voter at a time.
+        let is_turn = || {
+            let mut voters = world.voters(number).into_iter().filter_map(|it| world.process(it));
+            !world.cx.is_planned || voters.all(|it| it.status.leader.is_some())
+        };
         if is_superseded && is_safe() {
             world.wipe(machine);
             reinstall(world, machine);
-        } else if is_diverged && tolerance::may_crash(world, life.id) {
+        } else if is_diverged && is_turn() && tolerance::may_crash(world, life.id) {
             world.kill(machine, "its database has diverged");
             world.start(machine);
         }
