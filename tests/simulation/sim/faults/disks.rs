@@ -72,6 +72,10 @@ pub fn report_damage(world: &mut World, machine: MachineId) -> Struck {
 pub fn limit_space(world: &mut World, machine: MachineId) -> Struck {
     let free_segments = world.cx.random.scale(3, 32);
     world.machines[machine].limit_space(Some(free_segments));
+    let is_frozen = world.machines[machine].has_disk && world.awake(machine).is_none();
+    if let Some(id) = world.machines[machine].process.filter(|_| is_frozen) {
+        world.lives[id].learn_free_space(world.machines[machine].disk().readings());
+    }
     world.ask(machine, |_| ());
     world.until_repaired((500, 20_000), Scope::Inside(machine), move |world| {
         world.machines[machine].limit_space(None);

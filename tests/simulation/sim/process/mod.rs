@@ -22,6 +22,7 @@ use mako_raft::replica::payload::Origin;
 use mako_raft::replica::{wire, Replica};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::cluster::{Heartbeat, ShardReport};
+use mako_raft::types::disk::DiskReadings;
 use mako_raft::types::lineage::introduction::{Introduction, Presence};
 use mako_raft::types::members::MemberTable;
 
@@ -396,6 +397,12 @@ impl Process {
         ports.continue_shutdown(&mut self.driver, &mut self.replica);
         self.driver.run(&mut self.replica, ports, scratch);
         ports.finish(&mut self.replica, ticks > 0)
+    }
+
+    /// A frozen process makes no turn, and takes its queued messages first when it continues.
+    pub fn learn_free_space(&mut self, found: DiskReadings) {
+        let readings = DiskReadings { space: found.space, ..self.threads.disk_readings };
+        self.replica.set_disk_readings(readings);
     }
 
     fn feed(&mut self, input: Input, cx: &mut Context) -> Checked {

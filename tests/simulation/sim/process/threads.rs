@@ -86,7 +86,7 @@ pub struct Threads {
     pub write_due_us: Option<u64>,
     /// What the Raft log on disk has taken since its last checkpoint.
     pub log_bytes: Option<u64>,
-    disk_readings: DiskReadings,
+    pub(super) disk_readings: DiskReadings,
     probe_due_us: u64,
     /// How far the host's own files reach, if the replica does not know that yet.
     pub host_files: Vec<(PartitionId, Slot)>,
