@@ -44,11 +44,13 @@ fn who_was_taken_out(leader: &Leader) -> Option<(MemberId, ProcessId)> {
     let (node, view) = (leader.node, &leader.view);
     let conf = node.log().conf_state();
     let members = conf.voters.iter().chain(&conf.learners).filter_map(|&id| node.members().get(id));
-    // A dead member goes first, because it costs the most to keep.
     let gone =
         members.filter(|member| !view.config.belongs(member.process) && member.id != node.id());
     let gone = gone.map(|member| (member.id, member.process));
-    gone.min_by_key(|&gone| (is_there(leader, gone), gone))
+    // A dead member goes first, because it costs the most to keep. One that is only silent may
+    // return, unlike one whose process has started again without its data.
+    let is_lost = |process: ProcessId| view.peers.get(process).is_some_and(Peer::is_unformed);
+    gone.min_by_key(|&gone| (is_there(leader, gone), !is_lost(gone.1), gone))
 }
 
 /// This member is connected, and not just a later incarnation of its process.
