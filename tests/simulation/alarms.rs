@@ -105,3 +105,22 @@ fn the_status_stops_counting_on_a_follower_of_level_2_that_provides_no_snapshot(
         (!process(it, 1).status.is_witness).then_some(()).ok_or_else(|| it.summary())
     })
 }
+
+/// The leader never transfers to it, so the leader's own database is not at risk.
+#[test]
+fn a_preferred_voter_of_an_earlier_release_is_blamed_for_its_own_database() -> Checked {
+    let plan = Plan { voters: 2, ..Plan::fixed(1, &[Snapshots, Reload]) };
+    let mut world = World::new(plan, Detail::Nothing);
+    world.machines.iter_mut().for_each(|it| it.software.max_level = Level::HOST_STATE);
+    operator::deploy(&mut world)?;
+    world.expect("p0 executes", |it| it.executing(0) == Some(0))?;
+    for preferred in [1, 0] {
+        world.run_ms(1_000)?;
+        operator::prefer(&mut world, 1 - preferred, Some(preferred));
+    }
+    world.run_ms(3_000)?;
+    assert_eq!(world.executing(0), Some(1));
+    let text = status::problem(&world, 0);
+    assert!(text.contains("p0 must reload") && !text.contains("p1"), "{text}");
+    Ok(())
+}

@@ -422,6 +422,8 @@ impl Followers<'_> {
         let database = match advert {
             _ if report.is_witness => DatabaseState::Missing,
             Some(advert) => advert.database,
+            // An earlier release says only that it should not lead.
+            None if report.lost_accepted => DatabaseState::Speculative,
             None => DatabaseState::Clean,
         };
         // A load causes a backlog too, and its advert can arrive before the report that shows it.
