@@ -107,26 +107,44 @@ fn a_leader_whose_entries_are_lost_gives_way_to_followers_that_grant_no_credit()
     Ok(())
 }
 
+/// Only p2 can become clean, and its entries do not arrive. Returns once another voter leads again.
+fn yielding_in_vain(seed: u64, is_preferred: bool) -> Result<World, Violation> {
+    let mut plan = Plan { part_bytes: 4_000, ..Plan::fixed(seed, &[Snapshots, Reload, Disks]) };
+    (plan.load.log_bytes, plan.load.gap_us) = (4_000, 200_000);
+    let mut world = serving(plan)?;
+    (0..2).for_each(|it| world.machines[it].defects.saves_fail = true);
+    world.for_good(|it| fail(it, vec![(2, 0), (2, 1)], Loss::LargeFrames, (1, 1), None))?;
+    operator::request_snapshot(&mut world, 2)?;
+    for (from, to) in [(0, 1), (1, 2)] {
+        operator::prefer(&mut world, from, Some(to));
+        world.expect("leadership moves", |it| it.executing(0) == Some(to))?;
+    }
+    world.expect("another leads", |it| it.executing(0).is_some_and(|leader| leader < 2))?;
+    let leader = world.executing(0).expect("it has just begun");
+    operator::prefer(&mut world, leader, Some(leader).filter(|_| is_preferred));
+    Ok(world)
+}
+
 #[test]
 fn a_leader_that_is_not_clean_stops_yielding_to_a_voter_whose_entries_are_lost() -> Checked {
     for is_preferred in [false, true] {
-        let mut plan = Plan { part_bytes: 4_000, ..Plan::fixed(0, &[Snapshots, Reload, Disks]) };
-        (plan.load.log_bytes, plan.load.gap_us) = (4_000, 200_000);
-        let mut world = serving(plan)?;
-        // Only p2 can save, and neither its snapshots nor its entries arrive.
-        (0..2).for_each(|it| world.machines[it].defects.saves_fail = true);
-        world.for_good(|it| fail(it, vec![(2, 0), (2, 1)], Loss::LargeFrames, (1, 1), None))?;
-        operator::request_snapshot(&mut world, 2)?;
-        for (from, to) in [(0, 1), (1, 2)] {
-            operator::prefer(&mut world, from, Some(to));
-            world.expect("leadership moves", |it| it.executing(0) == Some(to))?;
-        }
-        world.expect("another leads", |it| it.executing(0).is_some_and(|leader| leader < 2))?;
-        let leader = world.executing(0).expect("it has just begun");
-        operator::prefer(&mut world, leader, Some(leader).filter(|_| is_preferred));
+        let mut world = yielding_in_vain(0, is_preferred)?;
         world.run_ms(150_000)?;
         let served = seconds_served(&mut world, 150)?;
         assert!(served >= 135, "{served} seconds, preferred: {is_preferred}");
+    }
+    Ok(())
+}
+
+/// Any of them may lead later.
+#[test]
+fn every_voter_records_a_failure_after_which_the_preferred_leader_wins_the_election() -> Checked {
+    for seed in 0..4 {
+        let mut world = yielding_in_vain(seed, true)?;
+        let avoids = |world: &World, at| !status(world, at).avoided.is_empty();
+        world.expect("one avoids p2", |it| avoids(it, 0) || avoids(it, 1))?;
+        world.run_ms(100)?;
+        assert!(avoids(&world, 0) && avoids(&world, 1), "seed {seed}");
     }
     Ok(())
 }

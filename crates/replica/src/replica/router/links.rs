@@ -139,10 +139,8 @@ impl Replica {
         if leader == self.config.me && self.transfer.is_active() {
             self.setbacks.move_seen(now);
         }
-        // Nobody hands over to a database that is not clean, so it has won an election.
-        let is_preferred = self.cluster_epoch().is_none()
-            && self.transfer_requests.preferred() == Some(leader)
-            && !(leader == self.config.me && self.host.database().needs_reload());
+        let is_preferred =
+            self.cluster_epoch().is_none() && self.transfer_requests.preferred() == Some(leader);
         if let Some((failed, ms)) = self.setbacks.observe_leader(leader, is_preferred, now) {
             let text = format!(
                 "{failed} has again lost leadership soon after it was given it, so leadership \

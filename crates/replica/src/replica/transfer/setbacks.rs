@@ -29,6 +29,8 @@ struct Record {
 pub struct Setbacks {
     leader: Option<ProcessId>,
     move_seen_at: Option<Time>,
+    /// The last campaign for the next leader that this voter has seen was not a transfer.
+    has_seen_election: bool,
     /// When the leader was given leadership, if that was a voluntary move.
     trial_began_at: Option<Time>,
     records: BTreeMap<ProcessId, Record>,
@@ -43,9 +45,15 @@ impl Setbacks {
     /// A candidate says that it was handed leadership. The voters do not see why, and a leader that is
     /// on trial may be giving way because it fails.
     pub fn transfer_seen(&mut self, now: Time) {
+        self.has_seen_election = false;
         if !self.has_running_trial(now) {
             self.move_seen(now);
         }
+    }
+
+    /// This voter or another one campaigns by itself, or has been told to by the leader.
+    pub fn campaign_seen(&mut self, is_election: bool) {
+        self.has_seen_election = is_election;
     }
 
     fn has_running_trial(&self, now: Time) -> bool {
@@ -64,7 +72,8 @@ impl Setbacks {
 
     /// Returns the former leader and its pause in milliseconds, if it is avoided from now on.
     ///
-    /// Every win of the preferred leader counts as a move, because a voter may miss the transfer.
+    /// A voter may miss a transfer, so a win of the preferred leader counts as a move unless this
+    /// voter has seen an election.
     pub fn observe_leader(
         &mut self,
         leader: ProcessId,
@@ -77,7 +86,8 @@ impl Setbacks {
         }
         let was_announced =
             self.move_seen_at.take().is_some_and(|at| now.millis_since(at) < MOVE_MS);
-        let is_voluntary = (was_announced || is_preferred) && former.is_some();
+        let was_elected = std::mem::take(&mut self.has_seen_election);
+        let is_voluntary = (was_announced || is_preferred && !was_elected) && former.is_some();
         let has_failed = !is_voluntary && self.has_running_trial(now);
         self.trial_began_at = is_voluntary.then_some(now);
         let failed = former.filter(|_| has_failed)?;
