@@ -13,6 +13,9 @@ use crate::sim::plan::{Feature, Plan};
 use crate::sim::world::network::Loss;
 use crate::sim::world::World;
 
+/// As by default, the backlog then lasts longer than it takes to give up on a silent source.
+const SPILL_BYTES: u64 = 4 << 20;
+
 /// The leaders of these shards fetch no snapshot for their own compaction.
 fn plans() -> [Plan; 3] {
     let ledger = |features: &[Feature]| {
@@ -25,13 +28,12 @@ fn plans() -> [Plan; 3] {
 }
 
 /// Replaces p2, with that loss on its links to p1. Returns once it has a database again.
-fn rebuilt(plan: Plan, loss: Option<Loss>) -> Result<World, Violation> {
+fn rebuilt(plan: Plan, loss: Option<Loss>, spill_bytes: u64) -> Result<World, Violation> {
     let mut world = compacted(plan)?;
     if let Some(loss) = loss {
         world.for_good(|it| fail(it, both_ways(&[1], &[2]), loss, (1, 1), None))?;
     }
-    // As by default, the backlog lasts longer than it takes to give up on a silent source.
-    world.cx.plan.spill_bytes = 4 << 20;
+    world.cx.plan.spill_bytes = spill_bytes;
     world.wipe(2);
     operator::reinstall(&mut world, 2);
     world.await_within("it is rebuilt", 60_000, |it| {
@@ -47,18 +49,24 @@ fn rebuilt(plan: Plan, loss: Option<Loss>) -> Result<World, Violation> {
 
 #[test]
 fn the_leader_relays_a_snapshot_if_the_link_to_its_source_is_cut() -> Checked {
-    plans().into_iter().try_for_each(|plan| rebuilt(plan, Some(Loss::AllFrames)).map(drop))
+    plans().into_iter().try_for_each(|plan| rebuilt(plan, Some(Loss::AllFrames), 0).map(drop))
 }
 
 #[test]
 fn the_leader_relays_a_snapshot_that_its_source_offers_and_does_not_send() -> Checked {
-    plans().into_iter().try_for_each(|plan| rebuilt(plan, Some(Loss::LargeFrames)).map(drop))
+    let rebuild = |plan| rebuilt(plan, Some(Loss::LargeFrames), SPILL_BYTES).map(drop);
+    plans().into_iter().try_for_each(rebuild)
+}
+
+#[test]
+fn a_silent_source_is_given_up_although_the_backlog_ends_each_attempt() -> Checked {
+    plans().into_iter().try_for_each(|plan| rebuilt(plan, Some(Loss::LargeFrames), 0).map(drop))
 }
 
 #[test]
 fn the_leader_fetches_nothing_for_a_long_rebuild_over_a_working_link() -> Checked {
     for plan in plans() {
-        let world = rebuilt(Plan { table_us: 4_000_000, ..plan }, None)?;
+        let world = rebuilt(Plan { table_us: 4_000_000, ..plan }, None, SPILL_BYTES)?;
         assert_eq!(status(&world, 0).snapshot.counters.fetches, 0);
     }
     Ok(())

@@ -52,7 +52,7 @@ impl Relay {
             };
             if let Some(waiter) = self.waiters.get_mut(&peer) {
                 waiter.wanted = (view.ms_since(waiter.since) >= PATIENCE_MS).then_some(index);
-            } else if sources.snapshots().any(|id| id.index >= index) {
+            } else if sources.newest() >= Some(index) {
                 let waiter = Waiter { since: view.now, stored: advert.snapshot, wanted: None };
                 self.waiters.insert(peer, waiter);
             }

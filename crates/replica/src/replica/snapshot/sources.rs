@@ -245,6 +245,11 @@ impl Sources {
         self.all().filter_map(|(_, advert)| advert.snapshot)
     }
 
+    /// The index of the newest snapshot that a peer offers.
+    pub fn newest(&self) -> Option<LogIndex> {
+        self.snapshots().map(|id| id.index).max()
+    }
+
     /// The indexes of the saves that peers are running.
     pub fn saves(&self) -> impl Iterator<Item = LogIndex> + '_ {
         self.all().filter_map(|(_, advert)| advert.saving?.index)

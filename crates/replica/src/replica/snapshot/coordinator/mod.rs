@@ -473,7 +473,7 @@ impl Snapshots {
         let cost = Cost::Overflow(self.timing.slow_member_ms, view.applied);
         let is_replay_stuck = view.cursor.is_some_and(|at| at < view.entries_after);
         if self.policy(host).recovery_target(view).is_some() || is_replay_stuck {
-            self.receiver.cancel(&reason, &mut self.out);
+            self.receiver.abandon(&reason, view, &mut self.out);
             self.loader.fail(&reason, cost, view, &mut self.out);
         } else if self.saver.is_in_callbacks() {
             self.saver.fail_with_cost(&reason, cost, view, &mut self.out);

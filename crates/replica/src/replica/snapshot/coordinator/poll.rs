@@ -251,6 +251,9 @@ impl Snapshots {
 
     fn poll_fetch(&mut self, host: &Host, view: &View) {
         self.receiver.poll(view, &mut self.out);
+        if self.policy(host).has_better_source(view) {
+            self.receiver.cancel("another replica has the same snapshot", &mut self.out);
+        }
         self.relay.poll(&self.sources, self.catalog.index(), view);
         let policy = self.policy(host);
         let next = policy.next_fetch(view).or_else(|| policy.replay_fetch(view));
@@ -379,7 +382,7 @@ impl Snapshots {
         if let Some(at) = host.pause().restarted_at() {
             self.saver.pause_restarted(at);
         }
-        let newest_elsewhere = self.sources.snapshots().map(|id| id.index).max();
+        let newest_elsewhere = self.sources.newest();
         // If the only source lags for good, its snapshots still let the others compact.
         let is_newest = Some(view.applied) > newest_elsewhere.max(self.catalog.index());
         let is_only_source = is_newest && !self.sources.any(can_save_reliably);

@@ -209,6 +209,18 @@ impl Policy<'_> {
         self.relay.wanted().filter(|index| is_offered(index) && is_free())
     }
 
+    /// A recovery has received nothing from a source that failed before, and a better source has
+    /// the same snapshot by now. The backlog may not last until this attempt has timed out.
+    pub fn has_better_source(&self, view: &View) -> bool {
+        let Some((source, id)) = self.receiver.awaited() else { return false };
+        let failed_at = |from| self.receiver.last_failure(from);
+        let mut holders = self.sources.all().filter(|(_, its)| its.snapshot == Some(id));
+        holders.any(|(from, _)| failed_at(from) < failed_at(source))
+            && self.lacks_usable_snapshot(view)
+            && self.shortcut_index(view).is_none()
+            && self.sources.adopter().is_none()
+    }
+
     /// The transfer to start now.
     pub fn next_fetch(&self, view: &View) -> Option<(ProcessId, Wanted)> {
         if !self.receiver.is_ready(view) || self.saver.basis().is_some() {

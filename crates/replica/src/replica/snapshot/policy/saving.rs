@@ -88,7 +88,7 @@ impl Policy<'_> {
         let Some(index) = view.compaction_need.filter(|_| view.is_short_of_space) else {
             return false;
         };
-        let newest = self.sources.snapshots().map(|id| id.index).max();
+        let newest = self.sources.newest();
         // The others have gone on without this replica, so it cannot reach their snapshots.
         let is_outrun = newest > Some(view.applied);
         // The leader asks no follower that has stopped, and cannot save before its first commit.
@@ -127,7 +127,7 @@ impl Policy<'_> {
 
     /// Some replica needs a newer snapshot than any that exists.
     pub(super) fn has_unmet_need(&self, view: &View) -> bool {
-        let newest = self.sources.snapshots().map(|id| id.index).max().max(self.catalog.index());
+        let newest = self.sources.newest().max(self.catalog.index());
         let is_unmet = |need: Option<Need>| need.is_some_and(|it| Some(it.index) > newest);
         is_unmet(self.need(view)) || self.sources.any(|its| is_unmet(its.need))
     }

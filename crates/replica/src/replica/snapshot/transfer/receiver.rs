@@ -181,6 +181,14 @@ impl Receiver {
         self.transfer.as_ref().map(|transfer| transfer.from)
     }
 
+    /// The source and the snapshot of a transfer that has delivered no data yet.
+    pub fn awaited(&self) -> Option<(ProcessId, SnapshotId)> {
+        match self.transfer.as_ref().filter(|_| !self.has_data())? {
+            &Transfer { from, wanted: Wanted::Stored(id), .. } => Some((from, id)),
+            _ => None,
+        }
+    }
+
     fn wanted(&self, from: ProcessId, number: u64) -> Option<Wanted> {
         let transfer = self.transfer.as_ref()?;
         ((transfer.from, transfer.number) == (from, number)).then_some(transfer.wanted)
@@ -390,6 +398,12 @@ impl Receiver {
         self.attempts = self.attempts.wrapping_add(1);
         let delay_ms = self.backoff.fail(view.now, Cost::None);
         out.warn("fetch", format!("{event}; retrying in {delay_ms} ms"));
+    }
+
+    /// Like [`Self::cancel`], but the source was too slow, so the next attempt prefers another.
+    pub fn abandon(&mut self, reason: &str, view: &View, out: &mut Actions) {
+        self.failed_sources.extend(self.source().map(|it| (it, view.now)));
+        self.cancel(reason, out);
     }
 
     /// Ends the transfer and removes the draft.
