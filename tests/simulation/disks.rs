@@ -246,7 +246,7 @@ fn followers_whose_disks_fill_while_they_catch_up_save_for_themselves() -> Check
             if voters == 3 { (&[1], &[0]) } else { (&[1, 3], &[0, 4]) };
         let paths = around(&world, behind);
         block(&mut world, &paths);
-        world.run_ms(2_000)?;
+        world.run_ms(5_000)?;
         limit_space(&mut world, behind, Some(20));
         lost.iter().for_each(|&it| world.kill(it, "crash"));
         unblock(&mut world, &paths);

@@ -93,10 +93,12 @@ impl Policy<'_> {
         let is_outrun = newest > Some(view.applied);
         // The leader asks no follower that has stopped, and cannot save before its first commit.
         let may_begin = |its: &Advert| its.ability == SaveAbility::Now || its.saving.is_some();
+        // A peer that could begin may be waiting for this replica in turn.
+        let lacks_first_commit = view.leader.is_some() && view.applied_term < view.term;
         let is_passed_over = !view.is_leader()
             && newest < Some(index)
             && self.sources.saves().next().is_none()
-            && (view.is_space_overdue || !self.sources.any(may_begin));
+            && (view.is_space_overdue || lacks_first_commit || !self.sources.any(may_begin));
         is_outrun || is_passed_over
     }
 
