@@ -79,7 +79,7 @@ fn a_slow_spill_does_not_fill_the_memory_of_a_leader_in_a_cluster() -> Checked {
     Ok(())
 }
 
-/// Below level 8 only an entry records a difference. The leader repeats it every five seconds.
+/// Below level 8 only an entry records a difference. The leader keeps repeating it.
 #[test]
 fn a_difference_below_level_8_outlasts_compaction_and_a_restart_of_all_replicas() -> Checked {
     let mut plan = bank(0, &[Disks]);

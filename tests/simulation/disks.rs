@@ -1,12 +1,15 @@
 //! Disks that are small, full, slow, hung or damaged.
 
+use mako_raft::ids::Level;
 use mako_raft::replica::output::WaitsFor;
+use mako_raft::types::digest::CheckVerdict;
 use mako_raft::types::disk::DiskState;
 
 use crate::script::{bank, process, seconds_served, status};
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
+use crate::sim::faults::hosts::replay_wrongly;
 use crate::sim::faults::links::{around, block, unblock};
 use crate::sim::operator::{self, status as verdict};
 use crate::sim::plan::Feature::{Disks, Snapshots};
@@ -255,5 +258,29 @@ fn followers_whose_disks_fill_while_they_catch_up_save_for_themselves() -> Check
         })?;
         assert!(status(&world, 1).snapshot.counters.saves > 0);
     }
+    Ok(())
+}
+
+/// Below level 8 only an entry records a difference, so compaction must leave one.
+#[test]
+fn a_difference_below_level_8_outlasts_a_restart_on_small_disks() -> Checked {
+    let mut plan = busy_bank(0);
+    plan.limits.log_disk_bytes = 1 << 40;
+    let mut world = World::new(plan, Detail::Nothing);
+    world.machines.iter_mut().for_each(|it| it.storage.disk.segment_bytes = Some(SEGMENT_BYTES));
+    world.machines[2].software.max_level = Level::WATERMARK;
+    operator::deploy(&mut world)?;
+    world.expect("the status is 0", |it| it.is_serving() && verdict::is_zero(it, 0))?;
+    assert!(replay_wrongly(&mut world, 1)?);
+    assert_eq!(operator::check(&mut world, 0, 10_000)?, Some(CheckVerdict::Different));
+    limit_space(&mut world, &[0, 1, 2], Some(32));
+    for seconds in 2..5 {
+        assert_eq!(seconds_served(&mut world, seconds)?, seconds);
+        (0..3).for_each(|machine| world.kill(machine, "crash"));
+        (0..3).for_each(|machine| world.start(machine));
+        world.expect("the shard serves", |it| it.is_serving())?;
+        assert!((0..3).all(|it| status(&world, it).check.is_some_and(|it| it.difference.is_some())));
+    }
+    assert!(world.machines.iter().all(|it| it.disk().compactions() > 3));
     Ok(())
 }

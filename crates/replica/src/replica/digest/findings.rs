@@ -8,8 +8,10 @@ use crate::types::digest::{
 use super::context::{Action, View};
 
 /// Below level 8 a log start has no findings. The leader then records an open difference again after
-/// each log start that it sends, and at this interval because no disk is compacted past that entry.
+/// each log start that it sends, and at this interval.
 const RECORD_AGAIN_MS: u64 = 5_000;
+/// The interval while the Raft log grows. No disk is compacted past the last of those entries.
+const BUSY_RECORD_AGAIN_MS: u64 = 500;
 
 /// The origin of each compared database. A replica below level 8 reports none.
 pub type Origins<'a> = &'a dyn Fn(ProcessId) -> Option<DatabaseOrigin>;
@@ -19,7 +21,8 @@ pub struct Findings {
     history: CheckHistory,
     /// The entry that has last recorded a difference.
     recorded_at: LogIndex,
-    record_again_at: Time,
+    /// When it was applied, or a later one was proposed. `None` if another is due.
+    last_record: Option<Time>,
     /// In this term, the leader's database was entitled to outvote when it was compared.
     reference: Option<Term>,
 }
@@ -37,7 +40,7 @@ impl Findings {
     pub fn apply(&mut self, finding: Finding, entry: LogIndex, now: Time) {
         self.history.apply(finding);
         if let Finding::Different(..) = finding {
-            (self.recorded_at, self.record_again_at) = (entry, now.plus_millis(RECORD_AGAIN_MS));
+            (self.recorded_at, self.last_record) = (entry, Some(now));
         }
     }
 
@@ -52,7 +55,7 @@ impl Findings {
 
     /// Its receiver may lead next, and would close a difference that it has never heard of.
     pub fn log_start_sent(&mut self) {
-        self.record_again_at = Time(0);
+        self.last_record = None;
     }
 
     pub fn database_replaced(&mut self) {
@@ -63,8 +66,11 @@ impl Findings {
         let Some(index) = self.history.difference().filter(|_| !view.records_origins) else {
             return;
         };
-        if view.is_established && view.now >= self.record_again_at {
-            self.record_again_at = view.now.plus_millis(RECORD_AGAIN_MS);
+        let is_busy = view.applied > self.recorded_at;
+        let interval_ms = if is_busy { BUSY_RECORD_AGAIN_MS } else { RECORD_AGAIN_MS };
+        let is_due = self.last_record.is_none_or(|at| view.now.millis_since(at) >= interval_ms);
+        if view.is_established && is_due {
+            self.last_record = Some(view.now);
             let finding = Finding::Different(index, self.history.exempt());
             out.push(Action::ProposeFindings(vec![finding]));
         }

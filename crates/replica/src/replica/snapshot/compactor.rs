@@ -298,7 +298,8 @@ impl Compactor {
         // A wrong database outlasts a restart in its files or its snapshot, so the finding must too.
         let findings = [
             policy.database.trust().outvoted_at().filter(|_| self.host_files.exist()),
-            view.check.only_record.filter(|_| !self.is_nearly_full()),
+            // A follower may need the space in order to reach the leader's next record.
+            view.check.only_record.filter(|_| !view.is_space_overdue),
         ];
         let covered =
             findings.into_iter().flatten().map(|it| LogIndex(it.0 - 1)).fold(covered, Ord::min);
