@@ -12,7 +12,7 @@ use crate::sim::coverage::Count;
 use crate::sim::faults::hosts::replay_wrongly;
 use crate::sim::faults::links::{around, block, unblock};
 use crate::sim::operator::{self, status as verdict};
-use crate::sim::plan::Feature::{Disks, Snapshots};
+use crate::sim::plan::Feature::{Disks, Preemption, Snapshots};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::{MachineId, World};
@@ -283,4 +283,27 @@ fn a_difference_below_level_8_outlasts_a_restart_on_small_disks() -> Checked {
     }
     assert!(world.machines.iter().all(|it| it.disk().compactions() > 3));
     Ok(())
+}
+
+#[test]
+fn a_restart_on_a_full_disk_saves_nothing_older_than_the_stored_snapshot() -> Checked {
+    let mut plan = bank(0, &[Disks, Preemption]);
+    (plan.limits.committed_bytes, plan.load.gap_us) = (1, 20_000);
+    let mut world = deployed(plan)?;
+    world.run_ms(3_000)?;
+    operator::request_snapshot(&mut world, 1)?;
+    world.expect("it has saved", |it| status(it, 1).snapshot.stored.is_some())?;
+    // The shortage makes a checkpoint, for which it gets no snapshot.
+    world.machines.iter_mut().for_each(|it| it.defects.saves_fail = true);
+    limit_space(&mut world, &[1], Some(16));
+    world.expect("the disk is full", |it| disk_state(it, 1) == DiskState::ShortOfSpace)?;
+    world.kill(1, "crash");
+    world.machines.iter_mut().for_each(|it| it.defects.saves_fail = false);
+    let paths = around(&world, &[1]);
+    block(&mut world, &paths);
+    world.start(1);
+    world.run_ms(5_000)?;
+    unblock(&mut world, &paths);
+    limit_space(&mut world, &[1], None);
+    world.expect("the status is 0", |it| verdict::is_zero(it, 0))
 }

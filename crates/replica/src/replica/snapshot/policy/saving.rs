@@ -85,7 +85,8 @@ impl Policy<'_> {
 
     /// The disk is full, and no peer will provide a snapshot that lets this replica compact.
     pub fn must_free_own_disk(&self, view: &View) -> bool {
-        let Some(index) = view.compaction_need.filter(|_| view.is_short_of_space) else {
+        let could_help = view.is_short_of_space && self.catalog.index() < Some(view.applied);
+        let Some(index) = view.compaction_need.filter(|_| could_help) else {
             return false;
         };
         let newest = self.sources.newest();
@@ -163,8 +164,15 @@ impl Policy<'_> {
         let is_drained = self.pause.is_paused() && !view.has_undecided_logs;
         self.saver.pending().is_some_and(|index| view.applied >= index)
             && view.cursor.is_none()
+            && !self.may_have_later_snapshot(view)
             && self.is_save_justified(view)
             && (is_drained || self.saver.basis() != Some(Basis::Paused))
+    }
+
+    /// After a restart, the replay may not have reached the stored snapshot yet.
+    fn may_have_later_snapshot(&self, view: &View) -> bool {
+        let is_kept = self.catalog.candidate().is_none() && !self.doubt().has_snapshot_in_doubt();
+        self.catalog.index().map_or(self.catalog.is_verifying(), |it| is_kept && it > view.applied)
     }
 
     /// The mark of the snapshot that is about to be saved.
