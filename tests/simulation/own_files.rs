@@ -178,3 +178,20 @@ fn a_saving_follower_stops_counting_as_soon_as_it_is_sent_a_log_start() -> Check
     assert!(voters[2].shortfall.is_some(), "{voters:?}");
     Ok(())
 }
+
+/// After a crash the replica would be in the former lineage, which may never commit those entries.
+#[test]
+fn a_forced_cluster_delivers_uncommitted_entries_only_once_it_is_on_disk() -> Checked {
+    let mut world = serving(plan())?;
+    (1..3).for_each(|machine| world.kill(machine, "crash"));
+    world.run_ms(5_000)?;
+    let before = status(&world, 0);
+    assert!(before.last > before.commit);
+    world.machines[0].defects.is_disk_hung = true;
+    assert!(operator::force(&mut world, 0));
+    world.run_ms(200)?;
+    assert_eq!(status(&world, 0).delivered, before.delivered);
+    world.machines[0].defects.is_disk_hung = false;
+    world.with(0, |_, _| ());
+    world.expect("it delivers them", |it| status(it, 0).delivered >= before.last)
+}

@@ -266,10 +266,12 @@ impl Dispatcher {
     }
 
     /// Entries on disk wait until the apply workers need more, and after a failed read. Those in
-    /// memory never wait.
+    /// memory wait only until a forced cluster is on disk, because a restart would find them
+    /// uncommitted.
     pub fn applying(&self, node: &Node) -> Applying {
         let is_busy = || !self.backlog.is_active() && self.is_congested();
-        if node.applies_from_disk() && (is_busy() || node.log().has_put_off()) {
+        if !node.is_seated() || node.applies_from_disk() && (is_busy() || node.log().has_put_off())
+        {
             Applying::Waits
         } else if self.only_counts() {
             Applying::Counts
