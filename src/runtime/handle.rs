@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::{mpsc, Arc, Weak};
+use std::time::{Duration, Instant};
 
 use raft::eraftpb::Entry;
 
@@ -14,6 +14,7 @@ use super::host::RuntimeHost;
 use super::log_writer::LogWriter;
 use super::partition::Partition;
 use super::report::{LoopReport, MemberTexts};
+use super::requests::{without_answer, ANSWER_TIMEOUT};
 use super::shutdown::{Shutdown, SHUTDOWN_PATIENCE};
 use super::snapshot::StoreThread;
 use super::startup::{self, Handles, Threads};
@@ -231,10 +232,15 @@ impl Runtime {
             .map_err(NotSought::NeverLeads)
     }
 
-    /// Forces a new cluster from this replica. Repeating the call has no further effect.
+    /// Forces a new cluster from this replica, and returns once that is on disk. Repeating the call
+    /// has no further effect.
     pub fn restore_alone(&self) -> Result<(), NotRestored> {
-        let answer = self.event_loop.requests().ask(|it| it.groups().primary().force_new_cluster());
-        answer.map_err(NotRestored::NoAnswer)?.map_err(NotRestored::Refused)
+        let (began, (stored, is_stored)) = (Instant::now(), mpsc::channel());
+        let requests = self.event_loop.requests();
+        let answer = requests.ask(|it| it.groups().primary().force_new_cluster(stored));
+        answer.map_err(NotRestored::NoAnswer)?.map_err(NotRestored::Refused)?;
+        let waited = is_stored.recv_timeout((2 * ANSWER_TIMEOUT).saturating_sub(began.elapsed()));
+        waited.map_err(|error| NotRestored::NoAnswer(without_answer(error)))
     }
 
     /// See [`Replica::start_read`].

@@ -14,11 +14,19 @@ use super::threads::sync::locked;
 use super::threads::wakeup::Wakeup;
 
 /// A turn takes milliseconds, so a loop that is silent for this long is blocked.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends an answer. The loop calls it once the effects of the request are visible to other threads.
 pub type Reply = Box<dyn FnOnce() + Send>;
 pub type Request<S> = Box<dyn FnOnce(&mut S) -> Option<Reply> + Send>;
+
+/// Why a request that the loop has claimed remains unanswered.
+pub(super) fn without_answer(error: RecvTimeoutError) -> NoAnswer {
+    match error {
+        RecvTimeoutError::Timeout => NoAnswer::TakenUp,
+        RecvTimeoutError::Disconnected => NoAnswer::Ended,
+    }
+}
 
 /// The requests for the thread that owns an `S`.
 pub struct Requests<S> {
@@ -71,10 +79,7 @@ impl<S> Requests<S> {
             Err(RecvTimeoutError::Timeout) => receiver.recv_timeout(timeout),
             answer => answer,
         };
-        answer.map_err(|error| match error {
-            RecvTimeoutError::Timeout => NoAnswer::TakenUp,
-            RecvTimeoutError::Disconnected => NoAnswer::Ended,
-        })
+        answer.map_err(without_answer)
     }
 
     fn push(&self, request: Request<S>) -> bool {

@@ -8,6 +8,7 @@ use std::time::Instant;
 use harness::cluster::{Node, Shard};
 use harness::library;
 use harness::lines::{with_lines, LINES};
+use harness::wait::eventually;
 use harness::SOON;
 use mako_raft::runtime::{NoAnswer, NotRestored};
 use mako_raft::storage::disk::simulated::SimulatedFiles;
@@ -100,4 +101,21 @@ fn a_sync_that_fails_is_shown_as_what_stopped_the_replica() {
         assert!(shown.contains(&format!("\nstopped itself: {reason}\n")), "{shown}");
         node.kill();
     });
+}
+
+#[test]
+fn a_forced_cluster_is_reported_as_done_only_once_it_is_on_disk() {
+    let shard = Shard { disk: Some("/data".into()), ..Shard::new(2, 1) };
+    let files = [SimulatedFiles::new(), SimulatedFiles::new()];
+    let [leader, survivor] =
+        [0, 1].map(|at| Node::start_on(files[at].clone(), SEGMENT_BYTES, shard.config(at as _)));
+    leader.wait_gained();
+    leader.kill();
+    let has_lost_majority = || survivor.runtime.ask(|replica| replica.could_restore_alone());
+    eventually(|| has_lost_majority().expect("it answers"));
+    let first = files[1].paths().into_iter().find(|it| it.ends_with("segment-0000000001.log"));
+    files[1].fail_sync_of(&first.unwrap());
+    let answer = survivor.runtime.restore_alone();
+    assert!(matches!(answer, Err(NotRestored::NoAnswer(_))), "{answer:?}");
+    survivor.kill();
 }

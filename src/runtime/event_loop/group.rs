@@ -1,6 +1,7 @@
 //! One replica in the event loop, with the driver of its turn.
 
 use std::collections::HashMap;
+use std::sync::mpsc::Sender;
 use std::sync::Arc;
 
 use super::disk::Disk;
@@ -39,6 +40,8 @@ pub struct Group {
     around: Surroundings,
     watch: Watch,
     has_logged_missing_disk: bool,
+    /// The callers that wait for a forced cluster to be on disk.
+    forcers: Vec<Sender<()>>,
 }
 
 impl Group {
@@ -72,6 +75,7 @@ impl Group {
             around,
             watch: Watch::default(),
             has_logged_missing_disk: false,
+            forcers: Vec::new(),
         }
     }
 
@@ -107,15 +111,18 @@ impl Group {
     }
 
     /// Repeating it succeeds for as long as this replica is the only voter of the forced cluster.
-    pub fn force_new_cluster(&mut self) -> Result<(), String> {
-        let Err(reason) = self.replica.restore_alone() else { return Ok(()) };
-        let status = self.replica.status();
-        let is_out = status.leaving || status.role_kind == Role::Superseded;
-        let is_alone = status.voters == [self.around.me] && !status.changing_members;
-        if status.restored && !is_out && is_alone {
-            return Ok(());
+    /// `stored` is told once a restart would continue in that cluster.
+    pub fn force_new_cluster(&mut self, stored: Sender<()>) -> Result<(), String> {
+        if let Err(reason) = self.replica.restore_alone() {
+            let status = self.replica.status();
+            let is_out = status.leaving || status.role_kind == Role::Superseded;
+            let is_alone = status.voters == [self.around.me] && !status.changing_members;
+            if !status.restored || is_out || !is_alone {
+                return Err(format!("{}{reason}", self.around.prefix));
+            }
         }
-        Err(format!("{}{reason}", self.around.prefix))
+        self.forcers.push(stored);
+        Ok(())
     }
 
     // The turn.
@@ -159,6 +166,10 @@ impl Group {
         }
         for partition in self.around.partitions.iter() {
             partition.intake().notify_watchers();
+        }
+        if !self.forcers.is_empty() && self.replica.is_seated() {
+            // The caller may have given up.
+            self.forcers.drain(..).for_each(|stored| _ = stored.send(()));
         }
     }
 

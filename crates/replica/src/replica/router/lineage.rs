@@ -310,6 +310,11 @@ impl Replica {
         Ok(())
     }
 
+    /// A restart would continue as the same member.
+    pub fn is_seated(&self) -> bool {
+        self.node().is_some_and(|node| node.is_seated())
+    }
+
     /// Forces a new cluster: starts the next generation from this member's log, as its only member.
     ///
     /// # Errors
