@@ -3,8 +3,11 @@
 use mako_raft::ids::{Level, ProcessId};
 use mako_raft::replica::output::{Status, WaitsFor};
 use mako_raft::types::members::{MemberChange, MemberRequest};
+use mako_raft::types::snapshot::DatabaseState::Diverged;
 
-use crate::script::{bank, compacted, process, seconds_served, serving, status, step_until};
+use crate::script::{
+    bank, compacted, process, refuse_next_log, seconds_served, serving, status, step_until,
+};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::links::{around, block, both_ways, disconnect, fail, unblock};
@@ -108,6 +111,25 @@ fn a_hung_callback_on_the_last_other_database_does_not_prevent_a_rebuild() -> Ch
     world.expect("the newcomer is rebuilt", |it| process(it, 2).snapshots.has_loaded)?;
     world.run_ms(5_000)?;
     assert_eq!(seconds_served(&mut world, 10)?, 10);
+    Ok(())
+}
+
+#[test]
+fn a_hung_callback_on_a_diverged_database_is_not_awaited_beside_another_diverged_one() -> Checked {
+    let plan = bank(0, &[SmallLog]);
+    let features = Plan::fixed(0, &[Snapshots, SmallLog]).features;
+    let mut plan = Plan { features, ..plan };
+    (plan.limits.log_memory_bytes, plan.timing.absent_ms) = (32 << 10, 2_000);
+    let mut world = serving(plan)?;
+    for (from, to) in [(0, 1), (1, 2)] {
+        refuse_next_log(&mut world, from);
+        world.expect("it diverges", |it| status(it, from).snapshot.database == Diverged)?;
+        operator::prefer(&mut world, from, Some(to));
+        world.expect("leadership moves", |it| it.executing(0) == Some(to))?;
+    }
+    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(10_000)?;
+    assert_eq!(seconds_served(&mut world, 5)?, 5);
     Ok(())
 }
 

@@ -164,7 +164,18 @@ impl Followers<'_> {
                 >= self.view.config.timing.absent_ms
             && !self.health.has_stuck_callbacks
             && self.database.has_snapshots()
-            && self.database.can_save_as_leader()
+            && (self.database.can_save_as_leader() || self.has_equal_substitute(peer))
+    }
+
+    /// Its database has diverged, so another voter's diverged one is as good.
+    fn has_equal_substitute(&self, peer: &Peer) -> bool {
+        let is_diverged = |it: &Health| it.database == DatabaseState::Diverged;
+        let is_substitute = |voter: &Voter| {
+            let facts = self.facts(voter.process);
+            facts.shortfall() == Some(Shortfall::Database(DatabaseState::Diverged))
+        };
+        peer.report.and_then(|it| it.health).as_ref().is_some_and(is_diverged)
+            && self.voters().iter().any(is_substitute)
     }
 
     /// Whether the member was already silent at the election, and waiting for it would only lengthen
