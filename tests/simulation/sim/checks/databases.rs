@@ -134,18 +134,18 @@ fn through(life: &Process) -> u64 {
 
 /// Whether a host that had a complete database is loading a stored snapshot.
 fn is_reloading(life: &Process) -> bool {
-    life.holdings.complete_us.is_some() && is_loading(life)
+    life.holdings.complete_us.is_some() && is_loading(&life.status)
 }
 
-fn is_loading(life: &Process) -> bool {
-    life.status.snapshot.progress.iter().any(|it| it.activity == Activity::Loading)
+fn is_loading(status: &Status) -> bool {
+    status.snapshot.progress.iter().any(|it| it.activity == Activity::Loading)
 }
 
 /// Whether it loads a snapshot that was stored for an adoption.
 fn loads_candidate(world: &World, life: &Process) -> bool {
     let stored = life.status.snapshot.stored.map(|it| it.index);
     let mut candidates = world.incarnations(life.shard).flat_map(|it| &it.snapshots.candidates);
-    is_loading(life) && candidates.any(|&it| Some(it) == stored)
+    is_loading(&life.status) && candidates.any(|&it| Some(it) == stored)
 }
 
 /// Runs whenever the status of `id` is new.
@@ -439,7 +439,9 @@ pub(super) fn check_every_log_is_somewhere(world: &World, number: usize) -> Chec
             world.incarnations(number).filter(is_same).map(|it| it.holdings.acknowledged.1);
         let last =
             life.holdings.through(&status).max(acknowledged.max().unwrap_or(0).min(status.last.0));
-        (first, last, status.is_witness && !is_reloading(life))
+        // The status that the process has kept may be from before the load.
+        let is_reloading = life.holdings.complete_us.is_some() && is_loading(&status);
+        (first, last, status.is_witness && !is_reloading)
     };
     let logs: Vec<(u64, u64, bool)> =
         world.incarnations(number).filter(is_there).map(log_of).collect();
