@@ -251,6 +251,28 @@ fn a_leader_whose_callback_hangs_keeps_the_log_for_a_database_that_it_does_not_h
     Ok(())
 }
 
+/// No writer waits for it, and its successor may need that member.
+#[test]
+fn a_leader_that_has_diverged_and_stopped_gives_up_no_slow_member() -> Checked {
+    let mut plan = bank(0, &[SmallLog]);
+    (plan.limits.log_memory_bytes, plan.timing.absent_ms) = (32 << 10, 30_000);
+    // The workers keep submitting while the log is full.
+    plan.limits.queue_bytes = 64 << 10;
+    let mut world = serving(plan)?;
+    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(300)?;
+    world.with(2, |threads, _| threads.applier.set_blocked(0, true));
+    step_until(&mut world, 1_000, |it| status(it, 0).waits_for == WaitsFor::NeededMember);
+    refuse_next_log(&mut world, 0);
+    world.run_ms(4_000)?;
+    assert!(!process(&world, 0).is_announced());
+    let droppable = status(&world, 0).droppable;
+    world.with(2, |threads, _| threads.applier.set_blocked(0, false));
+    world.expect("leadership moves", |it| status(it, 2).leader == Some(ProcessId(2)))?;
+    assert_eq!(status(&world, 2).droppable, droppable);
+    Ok(())
+}
+
 #[test]
 fn a_leader_whose_callback_hangs_gives_up_no_slow_member() -> Checked {
     let plan = bank(0, &[SmallLog]);
