@@ -5,9 +5,12 @@ use std::collections::BTreeSet;
 use mako_raft::ids::Level;
 use mako_raft::replica::output::Status;
 use mako_raft::types::digest::CheckVerdict;
+use mako_raft::types::snapshot::Activity::Saving;
+use mako_raft::types::snapshot::Progress;
 
 use crate::script::{
     bank, compacted, gathered, process, refuse_next_log, seconds_served, serving, started, status,
+    step_until,
 };
 use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::bank::is_healthy;
@@ -368,5 +371,24 @@ fn a_leader_names_the_member_that_keeps_it_from_compacting() -> Checked {
     (0..3).for_each(|it| world.start(it));
     world.run_ms(10_000)?;
     assert!(world.cx.trace.text().contains("is not compacted until process 2 supports level 1"));
+    Ok(())
+}
+
+#[test]
+fn a_leader_whose_save_hangs_gives_way() -> Checked {
+    let ledger = Plan::fixed(0, &[Snapshots, SavesAsLeader]).features;
+    for plan in [Plan { features: ledger, ..bank(0, &[]) }, bank(0, &[])] {
+        let mut world = serving(plan)?;
+        world.cx.plan.table_us = 400_000;
+        (1..3).for_each(|it| world.machines[it].defects.saves_fail = true);
+        operator::request_snapshot(&mut world, 0)?;
+        let is_own_save = |it: &Progress| (it.activity, it.process.0) == (Saving, 0);
+        step_until(&mut world, 500, |it| status(it, 0).snapshot.progress.iter().any(is_own_save));
+        world.with(0, |threads, _| threads.applier.set_blocked(0, true));
+        (1..3).for_each(|it| world.machines[it].defects.saves_fail = false);
+        world.run_ms(30_000)?;
+        assert_eq!(seconds_served(&mut world, 5)?, 5);
+        assert_ne!(world.executing(0), Some(0));
+    }
     Ok(())
 }

@@ -80,6 +80,8 @@ pub struct Claims {
     pub is_saving: bool,
     /// That save runs on the host's own threads, and may take minutes.
     pub is_scanning: bool,
+    /// That save holds up delivery, and seems to hang.
+    pub is_save_stalled: bool,
     /// A save or a digest relies on the host being paused, even if it no longer leads.
     pub holds_pause: bool,
     pub adoption: Option<AdoptionClaim>,

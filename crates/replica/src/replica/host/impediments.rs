@@ -284,7 +284,7 @@ impediments! {
     /// The callbacks keep this leader from serving.
     HeldUpByHost: Counts::ByBacklog => {
         leader: Leader::Yields,
-        reason: "the log callbacks here do not keep up",
+        reason: "the callbacks here do not keep up",
     }
     /// It has stepped down because its entries did not arrive, and another member may do better.
     FaultyLink: Counts::No(Shortfall::FaultyLink) => { abstains: true, transfer: Transfer::Ignored }
@@ -452,7 +452,7 @@ impl<'a> Impediments<'a> {
     /// A shard whose leader is not announced serves nobody, so the wait is short then.
     fn is_held_up_by_host(&self) -> bool {
         let Some(unannounced_ms) = self.unannounced_ms() else {
-            return self.has(Impediment::StuckCallback);
+            return self.has(Impediment::StuckCallback) || self.view.claims.is_save_stalled;
         };
         let (view, timing) = (&self.view, &self.view.shard.config.timing);
         let is_behind = !view.dispatcher.streams().is_idle() || self.has(Impediment::SteppingDown);

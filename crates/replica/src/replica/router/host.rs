@@ -24,7 +24,8 @@ const WARN_AFTER_MS: u64 = 5_000;
 /// Builds the [`View`] without keeping the host borrowed.
 macro_rules! host_view {
     ($replica:expr) => {{
-        let (claims, check) = ($replica.policy().claims(), $replica.checks.participant());
+        let claims = $replica.policy().claims($replica.now());
+        let check = $replica.checks.participant();
         View {
             shard: shard_view!($replica),
             moment: $replica.clock.moment(),

@@ -168,6 +168,11 @@ impl Saver {
         self.reads_database() && now.millis_since(self.last_progress) >= patience_ms
     }
 
+    /// The save callbacks hold up delivery, and have shown no progress for longer than a save should.
+    pub fn is_stalled_in_callbacks(&self, now: Time) -> bool {
+        self.is_in_callbacks() && now.millis_since(self.last_progress) >= self.patience_ms()
+    }
+
     pub fn basis(&self) -> Option<Basis> {
         self.save.as_ref().map(|save| save.basis)
     }

@@ -12,7 +12,7 @@ mod replay;
 mod saving;
 mod urgency;
 
-use crate::ids::{LogIndex, ProcessId};
+use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::host::{Claims, Database, Pause};
 use crate::types::snapshot::{Advert, Candidate, DatabaseState, SaveMode, SnapshotId};
 
@@ -188,10 +188,11 @@ impl Policy<'_> {
     }
 
     /// What saves and adoptions need from the host.
-    pub fn claims(&self) -> Claims {
+    pub fn claims(&self, now: Time) -> Claims {
         Claims {
             is_saving: self.saver.reads_database(),
             is_scanning: self.saver.is_scanning(),
+            is_save_stalled: self.saver.is_stalled_in_callbacks(now),
             holds_pause: self.saver.wants_pause(),
             adoption: self.adoption.map(Adoption::claim),
             is_last_database: self.is_last_database,
