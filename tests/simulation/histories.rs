@@ -7,9 +7,10 @@ use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::disks::restore_copies;
 use crate::sim::faults::links::{around, block, unblock};
-use crate::sim::operator::status::{is_zero, problem};
+use crate::sim::faults::old_members::{add_voter, Copies};
+use crate::sim::operator::status::{is_zero, problem, to_back_up};
 use crate::sim::operator::{force, prefer};
-use crate::sim::plan::Feature::Disks;
+use crate::sim::plan::Feature::{Discovery, Disks, SavesAsLeader, Snapshots};
 use crate::sim::plan::Plan;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::{MachineId, World};
@@ -149,4 +150,25 @@ fn a_cluster_halts_if_every_shard_is_forced_and_loses_entries() -> Checked {
     assert!(force(&mut world, 2) && force(&mut world, 5));
     assert!(world.poll(10_000, is_halted)?, "{}", world.summary());
     Ok(())
+}
+
+/// Both histories have the same term at the same entry, and differ only in the leader's incarnation.
+#[test]
+fn a_replica_that_began_at_a_log_start_notices_an_old_copy_of_its_only_leader() -> Checked {
+    let mut plan =
+        Plan { voters: 1, ..Plan::fixed(0, &[Disks, Discovery, Snapshots, SavesAsLeader]) };
+    plan.limits.log_disk_bytes = 8 << 10;
+    let mut world = serving(plan)?;
+    world.expect("the log is compacted", |it| it.count(Count::Compaction) > 0)?;
+    world.close(0);
+    let copies = Copies::take(&world, &[0]);
+    world.start(0);
+    assert!(add_voter(&mut world, 0)?);
+    copies.restore(&mut world, true);
+    let paths = around(&world, &[0]);
+    block(&mut world, &paths);
+    world.start(0);
+    world.run_ms(3_000)?;
+    unblock(&mut world, &paths);
+    world.expect("the status names the histories", |it| !to_back_up(it, 0).is_empty())
 }

@@ -382,6 +382,8 @@ impl Replica {
             self.database_dropped(seen_through, reason);
         }
         self.enter_epoch(start.epoch);
+        // The earlier terms come from the leader's table, which it may not send again for a while.
+        self.compare_histories();
     }
 
     // The backlog.
