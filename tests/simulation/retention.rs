@@ -133,6 +133,26 @@ fn a_hung_callback_on_a_diverged_database_is_not_awaited_beside_another_diverged
     Ok(())
 }
 
+/// The status ignores learners, and has promised a quick failover.
+#[test]
+fn a_new_leader_with_a_full_log_does_not_wait_for_a_learner_whose_disk_hangs() -> Checked {
+    let mut plan = Plan { learners: 1, ..bank(0, &[Disks, MixedDisks, SmallLog]) };
+    (plan.timing.slow_member_ms, plan.limits.log_memory_bytes) = (5_000, 32 << 10);
+    let mut world = World::new(plan, Detail::Nothing);
+    for machine in 0..4 {
+        world.machines[machine].has_disk = [0, 3].contains(&machine);
+        world.start(machine);
+    }
+    world.run_ms(3_000)?;
+    world.machines[3].defects.is_disk_hung = true;
+    world.run_ms(12_000)?;
+    assert_eq!(world.executing(0), Some(0));
+    world.kill(0, "crash");
+    world.expect("another leads", |it| it.executing(0).is_some())?;
+    assert_eq!(seconds_served(&mut world, 8)?, 8);
+    Ok(())
+}
+
 #[test]
 fn a_new_leader_with_a_full_log_does_not_wait_for_its_silent_predecessor() -> Checked {
     let with_watermark = bank(0, &[SmallLog]);

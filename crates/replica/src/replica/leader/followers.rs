@@ -14,6 +14,7 @@ use crate::replica::snapshot::{Laggard, Sources};
 use crate::replica::timing::disk_monitor::Voter;
 use crate::replica::timing::link_monitor;
 use crate::types::assessment::{Assessment, Health, Replication, Shortfall, VoterFacts};
+use crate::types::disk::DiskState;
 use crate::types::message::LinkReport;
 use crate::types::snapshot::{Advert, DatabaseState, SaveAbility};
 
@@ -99,6 +100,10 @@ impl Followers<'_> {
         // The pending change may be its removal, which nothing can withdraw.
         let may_be_removed = !node.may_change_members()
             && (is_learner || self.view.registry.is_leaving(member.process));
+        // It answers heartbeats, but its disk has hung since before the election.
+        let was_hung = (is_learner || is_witness)
+            && matched == LogIndex(0)
+            && peer.disk.is_some_and(|it| it.state == DiskState::Hung);
         Some(Standpoint {
             member: member.id,
             has,
@@ -111,7 +116,8 @@ impl Followers<'_> {
             is_dispensable: is_learner || is_witness && has_stopped || self.can_replace_hung(peer),
             has_stopped,
             // Below that level it could never be given a log start.
-            was_gone_before: node.level() >= Level::LOG_STARTS && self.was_gone(member, peer),
+            was_gone_before: node.level() >= Level::LOG_STARTS
+                && (was_hung || self.was_gone(member, peer)),
             // Its log is unknown until it has acknowledged anything to this leader.
             could_lead: in_reach
                 && votes
