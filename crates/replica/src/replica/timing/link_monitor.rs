@@ -123,7 +123,8 @@ impl LinkMonitor {
             self.stalled_ms += elapsed_ms;
         }
         let ms = self.stalled_ms + self.earlier_stalls_ms.unwrap_or(0);
-        if ms < self.patience_ms(election_ms, now) {
+        // The links may have been repaired since the earlier stalls.
+        if self.stalled_ms < election_ms || ms < self.patience_ms(election_ms, now) {
             return None;
         }
         (self.step_downs, self.behind_at) = (self.step_downs + 1, now);
@@ -230,6 +231,24 @@ mod tests {
         assert!(steps_down(true, 25));
         assert!(!steps_down(false, 25), "the links have not stalled");
         assert!(!steps_down(true, 3), "the links work again");
+    }
+
+    #[test]
+    fn earlier_stalls_end_no_leadership_without_a_new_one() {
+        let mut monitor = LinkMonitor::default();
+        let mut waits = |ms| {
+            monitor.observe_links(true);
+            let seen = (ms > 0).then(|| Observation {
+                hidden_successor: None,
+                commit: LogIndex(0),
+                is_majority_ready: true,
+                arrived_bytes: Vec::new(),
+            });
+            monitor.tick_leader(seen, (ms, 300), Time(0)).is_some()
+        };
+        // The first step-down doubles the patience, and the commit of all entries restores it.
+        let steps_down = [6_000, 7_000, 0, 10, 290].map(&mut waits);
+        assert_eq!(steps_down, [true, false, false, false, true]);
     }
 
     #[test]
