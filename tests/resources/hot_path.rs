@@ -58,14 +58,17 @@ struct Replicas {
 }
 
 impl Replicas {
-    /// With a commit index that waits so long for the next log, so that no count depends on how
-    /// fast this machine is.
-    fn start(commit_wait: Duration) -> Self {
+    /// With a commit index that waits so long for the next log, and timers that are `slower` times
+    /// as slow, so that no count depends on how fast this machine is.
+    fn start(commit_wait: Duration, slower: u64) -> Self {
         let shard = Shard::new(3, 1);
         let start = |me| {
             let delivered = Arc::new(Delivered::default());
             let mut config = shard.config(me);
             config.timing.commit_wait_us = commit_wait.as_micros() as u64;
+            config.timing.tick_ms *= slower;
+            config.timing.heartbeat_ms *= slower;
+            config.timing.election_ms *= slower;
             config.fragment_bytes = 512 << 10;
             config.limits.log_memory_bytes = 64 << 20;
             config.busy_poll = Duration::ZERO;
@@ -141,13 +144,15 @@ struct Cost {
 #[test]
 fn a_log_costs_no_more_memory_and_system_calls_than_it_did() {
     alone(|_| {
-        let mut replicas = Replicas::start(Duration::ZERO);
+        let mut replicas = Replicas::start(Duration::ZERO, 10);
         let one = replicas.cost(3, 400, 1, 100);
+        replicas.stop();
+        let mut replicas = Replicas::start(Duration::ZERO, 1);
         let many = replicas.cost(3, 40, 1_000, 100);
         replicas.submit(3, 300, 1, 256 << 10);
         let long = replicas.cost(3, 800, 1, 256 << 10);
         replicas.stop();
-        let mut replicas = Replicas::start(Duration::from_secs(1));
+        let mut replicas = Replicas::start(Duration::from_secs(1), 10);
         let close = replicas.cost(1, 400, 1, 100);
         replicas.stop();
         println!("one log at a time: {one:?}\none behind the other: {close:?}\na thousand: {many:?}\n256 KiB: {long:?}");
