@@ -375,7 +375,7 @@ fn a_leader_names_the_member_that_keeps_it_from_compacting() -> Checked {
 }
 
 #[test]
-fn a_leader_whose_save_hangs_gives_way() -> Checked {
+fn a_leader_whose_save_takes_a_minute_gives_way_and_completes_it() -> Checked {
     let ledger = Plan::fixed(0, &[Snapshots, SavesAsLeader]).features;
     for plan in [Plan { features: ledger, ..bank(0, &[]) }, bank(0, &[])] {
         let mut world = serving(plan)?;
@@ -385,10 +385,15 @@ fn a_leader_whose_save_hangs_gives_way() -> Checked {
         let is_own_save = |it: &Progress| (it.activity, it.process.0) == (Saving, 0);
         step_until(&mut world, 500, |it| status(it, 0).snapshot.progress.iter().any(is_own_save));
         world.with(0, |threads, _| threads.applier.set_blocked(0, true));
-        (1..3).for_each(|it| world.machines[it].defects.saves_fail = false);
         world.run_ms(30_000)?;
         assert_eq!(seconds_served(&mut world, 5)?, 5);
         assert_ne!(world.executing(0), Some(0));
+        world.run_ms(25_000)?;
+        let before = status(&world, 0).snapshot.counters;
+        world.with(0, |threads, _| threads.applier.set_blocked(0, false));
+        world.run_ms(10_000)?;
+        let after = status(&world, 0).snapshot.counters;
+        assert_eq!((after.saves, after.failed_saves, after.loads), (before.saves + 1, 0, 0));
     }
     Ok(())
 }

@@ -284,7 +284,7 @@ impediments! {
     /// The callbacks keep this leader from serving.
     HeldUpByHost: Counts::ByBacklog => {
         leader: Leader::Yields,
-        reason: "the callbacks here do not keep up",
+        reason: "the log or save callbacks here do not keep up",
     }
     /// It has stepped down because its entries did not arrive, and another member may do better.
     FaultyLink: Counts::No(Shortfall::FaultyLink) => { abstains: true, transfer: Transfer::Ignored }
