@@ -133,8 +133,8 @@ fn through(life: &Process) -> u64 {
 }
 
 /// Whether a host that had a complete database is loading a stored snapshot.
-fn is_reloading(life: &Process) -> bool {
-    life.holdings.complete_us.is_some() && is_loading(&life.status)
+fn is_reloading(life: &Process, status: &Status) -> bool {
+    life.holdings.complete_us.is_some() && is_loading(status)
 }
 
 fn is_loading(status: &Status) -> bool {
@@ -355,7 +355,8 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
 fn check_another_database(world: &World, gives_up: &Process) -> Checked {
     // A reload may start just after the leader has crashed, or has given up its database for an
     // adopted one, before anyone can know that.
-    let is_unheard = |at: u64| is_reloading(gives_up) && world.now() - at < HEARD_US;
+    let is_unheard =
+        |at: u64| is_reloading(gives_up, &gives_up.status) && world.now() - at < HEARD_US;
     let has_one = |life: &Process| {
         let status = life.replica.status();
         let is_superseded_leader =
@@ -370,7 +371,7 @@ fn check_another_database(world: &World, gives_up: &Process) -> Checked {
     };
     // A database that has diverged is of no use, and it reloads as soon as there is a snapshot.
     let may_have_diverged = gives_up.host.bank().is_some() || gives_up.account().totals.lost > 0;
-    let has_snapshot = may_have_diverged && is_reloading(gives_up);
+    let has_snapshot = may_have_diverged && is_reloading(gives_up, &gives_up.status);
     // The adopter may have crashed, and left its database with those that load its snapshot.
     let is_adopted =
         world.running(gives_up.shard).any(|it| it.id != gives_up.id && loads_candidate(world, it));
@@ -440,8 +441,7 @@ pub(super) fn check_every_log_is_somewhere(world: &World, number: usize) -> Chec
         let last =
             life.holdings.through(&status).max(acknowledged.max().unwrap_or(0).min(status.last.0));
         // The status that the process has kept may be from before the load.
-        let is_reloading = life.holdings.complete_us.is_some() && is_loading(&status);
-        (first, last, status.is_witness && !is_reloading)
+        (first, last, status.is_witness && !is_reloading(life, &status))
     };
     let logs: Vec<(u64, u64, bool)> =
         world.incarnations(number).filter(is_there).map(log_of).collect();

@@ -140,6 +140,14 @@ impl Followers<'_> {
         }
     }
 
+    /// A leader whose callback may hang, or whose host has diverged and stopped, may need that member
+    /// to succeed it.
+    pub fn may_give_up_slow_member(&self) -> bool {
+        let own = &self.impediments;
+        let has_stopped = own.has(Impediment::Diverged) && own.unannounced_ms().is_some();
+        !has_stopped && !own.has(Impediment::SlowCallback)
+    }
+
     /// The fault may be this leader's, so a stalled link is first reopened.
     fn is_starved(&self, peer: &Peer) -> bool {
         let limit_ms = self.silence_limit_ms().max(link_monitor::PATIENCE_MS);

@@ -324,19 +324,19 @@ impl Replica {
                 if message.context == raft::CAMPAIGN_TRANSFER {
                     self.setbacks.transfer_seen(self.now());
                 } else {
-                    self.setbacks.campaign_seen(true);
+                    self.setbacks.election_seen();
                 }
                 !self.on_vote_request(&message)
             }
             // A transfer has no pre-vote.
             MessageType::MsgRequestPreVoteResponse => {
-                self.setbacks.campaign_seen(true);
+                self.setbacks.election_seen();
                 false
             }
             MessageType::MsgAppend => !message.entries.is_empty() && self.discards_appends(),
             MessageType::MsgTimeoutNow => {
                 self.election.called(Term(message.term));
-                self.setbacks.campaign_seen(false);
+                self.setbacks.called();
                 self.impediments().ignores_transfer()
             }
             _ => false,

@@ -2,7 +2,6 @@
 
 use super::{shard_view, Replica};
 use crate::ids::LogIndex;
-use crate::replica::host::Impediment;
 use crate::replica::logs::history::{self, Retained};
 use crate::replica::logs::memory::Usage;
 use crate::replica::logs::retention::Rule;
@@ -43,11 +42,7 @@ impl Replica {
         let is_full = is_full
             || self.compactor.is_far_behind(followers.droppable)
             || self.compactor.is_nearly_full() && self.compactor.is_enabled(self.policy());
-        // A leader whose callback may hang, or whose host has diverged and stopped, gives up nobody,
-        // because it may need a successor.
-        let needs_successor = followers.impediments.has(Impediment::SlowCallback)
-            || followers.impediments.has(Impediment::Diverged) && !self.host.is_announced();
-        let is_full = is_full && !needs_successor;
+        let is_full = is_full && followers.may_give_up_slow_member();
         let mut others = followers.standpoints();
         let rule = Rule::of(node, &mut others, &followers.view);
         let has_committed_reserve = !self.dispatcher.memory(Some(node)).has_reserve()

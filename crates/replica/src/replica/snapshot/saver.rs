@@ -134,9 +134,16 @@ impl Saver {
     /// The host's own threads have shown no progress for longer than a save should. Callbacks that
     /// have not returned do not count, because cancelling the save would not free the database.
     pub fn is_stalled(&self, now: Time) -> bool {
-        self.running().is_some()
-            && !self.is_in_callbacks()
-            && now.millis_since(self.last_progress) >= self.patience_ms()
+        self.running().is_some() && !self.is_in_callbacks() && self.is_overdue(now)
+    }
+
+    /// The save callbacks hold up delivery, and have shown no progress for longer than a save should.
+    pub fn is_stalled_in_callbacks(&self, now: Time) -> bool {
+        self.is_in_callbacks() && self.is_overdue(now)
+    }
+
+    fn is_overdue(&self, now: Time) -> bool {
+        now.millis_since(self.last_progress) >= self.patience_ms()
     }
 
     fn patience_ms(&self) -> u64 {
@@ -166,11 +173,6 @@ impl Saver {
     pub fn is_hung(&self, now: Time) -> bool {
         let patience_ms = self.patience_ms() * STALLS_BEFORE_FALLBACK;
         self.reads_database() && now.millis_since(self.last_progress) >= patience_ms
-    }
-
-    /// The save callbacks hold up delivery, and have shown no progress for longer than a save should.
-    pub fn is_stalled_in_callbacks(&self, now: Time) -> bool {
-        self.is_in_callbacks() && now.millis_since(self.last_progress) >= self.patience_ms()
     }
 
     pub fn basis(&self) -> Option<Basis> {

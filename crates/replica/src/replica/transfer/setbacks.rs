@@ -51,9 +51,14 @@ impl Setbacks {
         }
     }
 
-    /// This voter or another one campaigns by itself, or has been told to by the leader.
-    pub fn campaign_seen(&mut self, is_election: bool) {
-        self.has_seen_election = is_election;
+    /// This voter or another one campaigns without having been told to.
+    pub fn election_seen(&mut self) {
+        self.has_seen_election = true;
+    }
+
+    /// The leader has told this voter to campaign.
+    pub fn called(&mut self) {
+        self.has_seen_election = false;
     }
 
     fn has_running_trial(&self, now: Time) -> bool {
