@@ -121,10 +121,21 @@ fn keep_one_lineage(world: &mut World) -> Result<Arc<MemberTable>, Violation> {
     Violation::new("the remaining lineage gets a leader", world.summary())
 }
 
+/// The time that a new member may need for the lineage's log. It gets at most
+/// `raft.log_memory_bytes` per round trip, and the leader lets the log grow at half that rate.
+fn catch_up_ms(world: &World, lineage: Option<u64>) -> u64 {
+    let plan = &world.cx.plan;
+    let entries = world.cx.shards[SHARD].log.commit_index(lineage);
+    let bytes = entries * plan.load.fragment_bytes as u64;
+    let round_trips = bytes / plan.limits.log_memory_bytes as u64;
+    2 * round_trips * 2 * plan.latency_us.1 / 1_000
+}
+
 fn await_complete_shard(world: &mut World) -> Checked {
     let kept = world.all_running().find(|it| accepts_logs(it)).and_then(|it| it.lineage);
     let logs = world.cx.shards[SHARD].log.logs(kept);
-    world.await_within("all members join and logs commit", TIMEOUT_MS, |world| {
+    let ms = TIMEOUT_MS + catch_up_ms(world, kept);
+    world.await_within("all members join and logs commit", ms, |world| {
         if kept.is_none() && world.cx.plan.has(Feature::ManualBootstrap) {
             operator::initialize(world, 0);
         }
