@@ -307,14 +307,18 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
             && !seems_stuck(it)
             && through(it) >= after
     };
-    // The leader takes a process for dead once its twin has connected. So it need not wait for
-    // either of them, but may rely on the one that has the entries.
+    // The leader takes a process for dead once its twin, or its successor on another machine, has
+    // connected. So it need not wait for either of them, but may rely on the one that has the entries.
+    let has_namesake = |life: &Process| {
+        let is_namesake = |it: &Process| it.me == life.me && it.id != life.id && it.is_alive();
+        world.incarnations(life.shard).any(is_namesake)
+    };
     let has_entries =
         |it: &Process| it.holdings.secured(&it.replica.status(), has_timestamps, now) >= after;
     let counts = |it: &&Process| {
         it.lineage == leader.lineage
             && it.member.is_some_and(|it| leader.status.voter_members.contains(&it))
-            && (world.machines[it.machine].twin.is_none() || has_entries(it))
+            && (!has_namesake(it) || has_entries(it))
             && !world.machines[it.machine].defects.is_disk_hung
             && !(it.id != leader.id
                 && has_hung(it)
