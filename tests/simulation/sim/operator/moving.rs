@@ -43,8 +43,11 @@ pub fn begin(world: &mut World, _: MachineId) -> Struck {
     }
     let (mut listed, size) = (world.members(SHARD), world.cx.random.within(3, 5) as usize);
     let going = listed.split_off(size.min(listed.len()));
-    let new: Vec<MachineId> =
-        (listed.len()..size).map(|at| world.add_machine(SHARD, &format!("p{at}"))).collect();
+    // After a removal and a restore, a process's name may differ from its position.
+    let is_free = |name: &String| listed.iter().all(|&it| world.machines[it].name != *name);
+    let names = (listed.len()..).map(|at| format!("p{at}")).filter(is_free);
+    let names: Vec<String> = names.take(size - listed.len()).collect();
+    let new: Vec<MachineId> = names.iter().map(|name| world.add_machine(SHARD, name)).collect();
     let edition = world.next_number() as u64;
     let file = render(&[&listed[..], &new].concat(), world, edition);
     world.cx.random.shuffle(&mut listed);
