@@ -261,6 +261,25 @@ fn followers_whose_disks_fill_while_they_catch_up_save_for_themselves() -> Check
     Ok(())
 }
 
+/// A follower keeps only as much of an append as its segment has space for, and the rest is sent again.
+/// As in the product, a message is no longer than a segment.
+#[test]
+fn a_follower_that_catches_up_on_a_full_disk_is_sent_few_copies() -> Checked {
+    let mut plan = Plan { features: Plan::fixed(0, &[Disks, Snapshots]).features, ..busy_bank(0) };
+    plan.limits.message_bytes = SEGMENT_BYTES;
+    let mut world = deployed(plan)?;
+    let paths = around(&world, &[1]);
+    block(&mut world, &paths);
+    world.run_ms(5_000)?;
+    limit_space(&mut world, &[1], Some(12));
+    unblock(&mut world, &paths);
+    world.run_ms(15_000)?;
+    assert!(status(&world, 1).snapshot.counters.saves > 10);
+    let sent = &world.network.sent_bytes;
+    assert!(sent[1] < 2 * sent[2], "{sent:?}");
+    Ok(())
+}
+
 /// Below level 8 only an entry records a difference, so compaction must leave one.
 #[test]
 fn a_difference_below_level_8_outlasts_a_restart_on_small_disks() -> Checked {

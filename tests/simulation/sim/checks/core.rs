@@ -48,6 +48,8 @@ struct Mark {
     joining: Vec<LifeId>,
     /// By machine.
     loads: Vec<u64>,
+    /// By machine: the size of a segment, if its disk is small.
+    small_disks: Vec<Option<u64>>,
 }
 
 pub fn check(world: &mut World) -> Checked {
@@ -228,7 +230,8 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Resul
         let before = served(world);
         let (sent_bytes, lives) = (world.network.sent_bytes.clone(), world.lives.len());
         let joining = world.all_running().filter(|it| !it.has_seat()).map(|it| it.id).collect();
-        let start = Mark { sent_bytes, lives, joining, loads: loads(world) };
+        let small_disks = world.machines.iter().map(|it| it.disk().segment_if_small()).collect();
+        let start = Mark { sent_bytes, lives, joining, loads: loads(world), small_disks };
         for _ in 0..4 {
             let reader = world.cx.random.pick(core);
             reads::start(world, reader);
@@ -363,6 +366,9 @@ fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
         let kept = plan.limits.message_bytes.min(plan.limits.log_memory_bytes as u64);
         let excess = plan.limits.window_min_bytes as u64 / kept;
         let copies = if has_credit { 3 } else { 3 + excess };
+        // A full disk keeps one segment of a message. Only in the simulator can a message be longer.
+        let segments = start.small_disks[machine].map_or(1, |it| plan.limits.message_bytes / it);
+        let copies = copies + segments.saturating_sub(1);
         let rebuilds = empty_starts.max(loaded[machine] - start.loads[machine]);
         copies * usual + WINDOW_SECONDS as u64 * repeated + rebuilds * history
     };

@@ -340,6 +340,11 @@ impl Disk {
         self.files.set_capacity(self.capacity_bytes);
     }
 
+    /// The size of a segment, if the space is limited.
+    pub fn segment_if_small(&self) -> Option<u64> {
+        self.capacity_bytes.map(|_| self.opened_segment_bytes)
+    }
+
     pub fn capacity_bytes(&self) -> Option<u64> {
         self.capacity_bytes
     }
