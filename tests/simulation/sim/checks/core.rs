@@ -277,7 +277,12 @@ fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bo
             && it.status.last >= leader.status.droppable
             && has_complete_database(world, it)
     };
-    let spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
+    let mut spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
+    // A database that has diverged can replace only another one that has.
+    let has_diverged = |it: &&Process| it.replica.database_state() == DatabaseState::Diverged;
+    if !spares.iter().all(has_diverged) {
+        spares.retain(|it| !has_diverged(it));
+    }
     let is_awaited = |it: &Process| {
         let is_slow = world.machines[it.machine].defects.replay_us.is_some();
         it.applier.is_blocked() && !can_save_as_leader(world, leader)
