@@ -3,10 +3,12 @@
 use mako_raft::replica::output::Gate;
 use mako_raft::types::snapshot::{DatabaseState, RequestState};
 
-use crate::script::{process, started, status, step_until};
+use crate::script::{bank, compacted, process, started, status, step_until};
 use crate::sim::checks::completeness::has_complete_database;
 use crate::sim::checks::recovery::ledger::SETTLE_MS;
+use crate::sim::checks::Checked;
 use crate::sim::faults::links::{around, block, unblock};
+use crate::sim::faults::processes::end_newer_twin;
 use crate::sim::operator;
 use crate::sim::plan::{Feature, Plan};
 use crate::sim::trace::{Detail, Trace};
@@ -136,4 +138,27 @@ fn an_empty_replica_does_not_end_an_adoption() {
         assert!(matches!(request, RequestState::Done(..)), "after {delay_ms} ms: {request:?}");
         assert!(world.all_running().all(|it| has_complete_database(&world, it)));
     }
+}
+
+/// A log start names only the present members, so this leader has never heard of the one that returns.
+#[test]
+fn a_replaced_process_is_admitted_again_by_a_leader_that_was_rebuilt_since() -> Checked {
+    let mut world = compacted(bank(0, &[Feature::SmallLog]))?;
+    let start_anew = |world: &mut World, machine| {
+        world.start(machine);
+        world.expect("the new process votes", |it| process(it, machine).votes())?;
+        world.run_ms(10_000)
+    };
+    world.freeze(process(&world, 2).id);
+    world.machines[2].twin = world.machines[2].process.take();
+    start_anew(&mut world, 2)?;
+    world.kill(1, "crash");
+    start_anew(&mut world, 1)?;
+    operator::prefer(&mut world, 0, Some(1));
+    world.expect("leadership moves", |it| it.executing(0) == Some(1))?;
+    end_newer_twin(&mut world, 2);
+    world.thaw(process(&world, 2).id);
+    world.expect("the older process votes again", |it| {
+        status(it, 2).member.is_some_and(|member| status(it, 1).voter_members.contains(&member))
+    })
 }

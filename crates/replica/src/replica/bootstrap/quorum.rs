@@ -56,7 +56,7 @@ pub fn sees_majority(node: &Node, identity: &Identity, view: &View) -> bool {
 /// This member does not vote, and a connected one was admitted after the end of its log.
 pub(super) fn sees_later_member(node: &Node, view: &View) -> bool {
     let mut others = view.peers.connected().filter_map(|(_, it)| it.member_in(node.lineage().id));
-    !node.is_voter() && others.any(|id| node.members().get(id.get()).is_none())
+    !node.is_voter() && others.any(|id| !node.members().has_admitted(id))
 }
 
 /// No leader can come, because a majority has shut down, or all voters are doing so.

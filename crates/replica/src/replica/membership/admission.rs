@@ -288,8 +288,7 @@ fn remaining_voters(node: &Node, newcomer: &Member) -> Vec<u64> {
 fn needs_a_seat(node: &Node, peer: &Peer) -> bool {
     let lineage = node.lineage().id;
     let is_removed = |id: MemberId| {
-        let is_known = node.members().get(id.get()).is_some();
-        is_known && node.may_change_members() && node.progress(id).is_none()
+        node.members().has_admitted(id) && node.may_change_members() && node.progress(id).is_none()
     };
     peer.may_be_admitted_to(lineage) || peer.member_in(lineage).is_some_and(is_removed)
 }

@@ -39,6 +39,11 @@ impl Members {
         MemberId::new(self.highest).expect("a lineage has members")
     }
 
+    /// Whether this log has admitted that member. A log start does not name those that were removed before it.
+    pub fn has_admitted(&self, id: MemberId) -> bool {
+        id.get() <= self.highest
+    }
+
     /// An admission was applied.
     pub fn admit(&mut self, member: Member) {
         self.known.insert(member.id, member);
