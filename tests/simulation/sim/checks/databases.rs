@@ -301,12 +301,6 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
         let is_late = world.cx.plan.has(Feature::FaultyHosts) && seems_stuck(it);
         it.applier.is_blocked() || it.applier.has_met_cut() || is_late
     };
-    // A hung save looks like a long one at first, and its backlog keeps all that is dropped.
-    let seems_to_save = |it: &Process| {
-        it.status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving)
-            && !seems_stuck(it)
-            && through(it) >= after
-    };
     // The leader takes a process for dead once its twin, or its successor on another machine, has
     // connected. So it need not wait for either of them, but may rely on the one that has the entries.
     let has_namesake = |life: &Process| {
@@ -315,6 +309,8 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
     };
     let has_entries =
         |it: &Process| it.holdings.secured(&it.replica.status(), has_timestamps, now) >= after;
+    // A hung callback or save looks like a long one at first, and its backlog may keep all that is dropped.
+    let seems_reliable = |it: &Process| !seems_stuck(it) && has_entries(it);
     let counts = |it: &&Process| {
         it.lineage == leader.lineage
             && it.member.is_some_and(|it| leader.status.voter_members.contains(&it))
@@ -322,7 +318,7 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
             && !world.machines[it.machine].defects.is_disk_hung
             && !(it.id != leader.id
                 && has_hung(it)
-                && !seems_to_save(it)
+                && !seems_reliable(it)
                 && can_save_as_leader(world, leader))
     };
     let twins = world.running(leader.shard).filter_map(|it| world.machines[it.machine].twin);
