@@ -63,8 +63,8 @@ pub struct DeliveryLag {
     /// The last measurement with progress: so many entries in so many milliseconds, and when.
     rate: Option<(u64, u64, Time)>,
     is_prompt: bool,
-    /// It was already lagging when its save began, so the save does not explain the lag.
-    lagged_before_save: bool,
+    /// It was already lagging when its save began, or has stopped taking entries since.
+    is_inexcusable: bool,
     excused_until: Time,
 }
 
@@ -103,6 +103,11 @@ impl DeliveryLag {
         (self.older, self.newer, self.rate, self.is_prompt) = (None, None, None, false);
     }
 
+    /// No save excuses its lag until it has caught up.
+    pub fn withdraw_excuse(&mut self) {
+        (self.excused_until, self.is_inexcusable) = (Time::default(), true);
+    }
+
     /// The entries that the host has delivered since it fell behind, and in how many milliseconds. It
     /// has been busy since then, so this is all that it can do.
     fn measure(&self, now: Time) -> Option<(u64, u64)> {
@@ -125,10 +130,10 @@ impl DeliveryLag {
     fn follow_save(&mut self, sample: Sample, now: Time) {
         let is_shrinking = self.older.is_some_and(|(older, _)| sample.backlog() < older.backlog());
         if self.last.saved_bytes.is_none() {
-            self.lagged_before_save = !self.is_prompt && !self.is_excused(now);
+            self.is_inexcusable = !self.is_prompt && !self.is_excused(now);
         }
         let extension_ms = match (self.last.saved_bytes, sample.saved_bytes) {
-            _ if self.lagged_before_save => return,
+            _ if self.is_inexcusable => return,
             (before, Some(bytes)) if before != Some(bytes) => HELD_MS,
             (before, None) if self.is_excused(now) && (before.is_some() || is_shrinking) => {
                 AFTER_SAVE_MS

@@ -75,6 +75,10 @@ impl FollowerProgress {
     /// It wants no entries now, because its host is behind.
     pub fn observe_refusal(&mut self, now: Time) {
         self.refused_at = now;
+        // It may do so again at any moment of this replay, and a successor could then commit nothing.
+        if self.stopped_ms(now) >= GRACE_MS {
+            self.delivery.withdraw_excuse();
+        }
     }
 
     /// For how long its link or its disk has kept it from acknowledging anything.
@@ -134,6 +138,7 @@ impl FollowerProgress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::snapshot::{Advert, SaveProgress};
 
     fn after(progress: &mut FollowerProgress, ms: u64, matched: u64, last: u64) -> Replication {
         let (keeps_up, now) = (matched + 10 >= last, Time(0).plus_millis(ms));
@@ -161,6 +166,32 @@ mod tests {
         assert_eq!(it.stopped_ms(at(5_000)), 5_000);
         it.observe_disconnection(LogIndex(90), at(5_000));
         assert_eq!(it.stopped_ms(at(5_300)), 300);
+    }
+
+    #[test]
+    fn a_save_does_not_excuse_a_follower_that_has_refused_entries_for_long() {
+        let saving = Some(SaveProgress { index: None, bytes: 0 });
+        let save = Advert { saving, ..Advert::default() };
+        for (refused_ms, is_excused) in [(1_000, true), (2_000, false)] {
+            let (mut it, mut matched) = (FollowerProgress::default(), 0);
+            // It keeps up for a second, saves, and then gains slowly on a backlog of 10,000 entries.
+            for ms in (0..10_000).step_by(100) {
+                let now = Time(0).plus_millis(ms);
+                let last = if ms < 1_000 { ms } else { 10_000 + ms };
+                let refuses = (2_000..2_000 + refused_ms).contains(&ms);
+                matched = if refuses { matched } else { last };
+                after(&mut it, ms, matched, last);
+                if refuses {
+                    it.observe_refusal(now);
+                }
+                let (delivered, advert) = (last.min(ms + ms / 10), (ms == 1_000).then_some(&save));
+                let sample = Sample::new(LogIndex(last), LogIndex(delivered), ms < 1_000, advert);
+                it.observe_delivery(sample, now);
+            }
+            assert!(it.delivery().is_lagging());
+            let end = Time(0).plus_millis(10_000);
+            assert_eq!(it.delivery().is_excused(end), is_excused, "{refused_ms} ms");
+        }
     }
 
     #[test]
