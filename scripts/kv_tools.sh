@@ -24,11 +24,11 @@ need_kv_tools() {
     { echo "Can't install redis-py $redis_py into $modules." >&2; exit 1; }
 }
 
-# need_node_clients: ioredis and node-redis. They need Node.js 20, which Debian 12 lacks, so npm supplies that too.
+# need_node_clients: ioredis and node-redis. The tests use Node.js 26, which Debian 12 lacks, so npm supplies that too.
 need_node_clients() {
   local prefix=$root_dir/build/tools/node packages=(ioredis@6.2.0 redis@6.4.0)
   need_tools node=nodejs npm
-  [ "$(node -p 'parseInt(process.versions.node)')" -ge 20 ] || packages+=(node@20)
+  [ "$(node -p 'parseInt(process.versions.node)')" -ge 26 ] || packages+=(node@26)
   [ "$(cat "$prefix/installed" 2>/dev/null)" = "${packages[*]}" ] && return
   npm install --silent --no-audit --no-fund --prefix "$prefix" "${packages[@]}" ||
     { echo "Cannot install ${packages[*]} into $prefix." >&2; exit 1; }

@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 90
     container:
       # The scripts install Debian packages. The Rust version is fixed because each one adds lints.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The network tests create namespaces and TUN devices, and are skipped without the privilege.
       options: --privileged --init
     env:
@@ -48,7 +48,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init
     env:
       RUST_BACKTRACE: "1"

@@ -56,6 +56,7 @@ fn a_wait_ends_at_its_timeout_and_with_the_replica() {
 #[test]
 fn abandoned_waits_are_released_although_the_state_does_not_change() {
     struct Task;
+    #[expect(clippy::manual_noop_waker, reason = "the test counts the references to the task")]
     impl Wake for Task {
         fn wake(self: Arc<Self>) {}
     }

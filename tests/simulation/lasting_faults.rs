@@ -124,7 +124,7 @@ fn yielding_in_vain(seed: u64, is_preferred: bool) -> Result<World, Violation> {
     }
     world.expect("another leads", |it| it.executing(0).is_some_and(|leader| leader < 2))?;
     let leader = world.executing(0).expect("it has just begun");
-    operator::prefer(&mut world, leader, Some(leader).filter(|_| is_preferred));
+    operator::prefer(&mut world, leader, is_preferred.then_some(leader));
     Ok(world)
 }
 

@@ -276,8 +276,8 @@ fn a_long_save_is_repeated_rarely_and_not_at_all_if_it_blocks() -> Checked {
 fn an_upgraded_follower_gets_its_snapshots_from_replicas_of_the_previous_release() -> Checked {
     for features in [&[Reload][..], &[Reload, Disks]] {
         let mut world = World::new(plan(features), Detail::Nothing);
-        for machine in 0..2 {
-            world.machines[machine].software = Software::at(Level::HOST_FORMATS);
+        for machine in &mut world.machines[..2] {
+            machine.software = Software::at(Level::HOST_FORMATS);
         }
         (0..3).for_each(|machine| world.start(machine));
         slow_down(&mut world);

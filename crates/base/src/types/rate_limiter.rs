@@ -70,7 +70,7 @@ impl RateLimiter {
             let is_due = now.plus_millis((self.burst - 1) * self.shortest_ms) >= Time(due);
             is_due.then(|| now.max(Time(due)).plus_millis(interval_ms).0)
         };
-        if self.due.fetch_update(Relaxed, Relaxed, advance).is_err() {
+        if self.due.try_update(Relaxed, Relaxed, advance).is_err() {
             self.suppressed.fetch_add(1, Relaxed);
             return None;
         }

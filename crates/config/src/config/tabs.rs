@@ -1,85 +1,14 @@
-//! What the YAML parser reads from, with tabs taken as yaml-cpp takes them, and so Mako.
+//! Tabs inside of brackets, taken as yaml-cpp takes them, and so Mako.
 //!
-//! saphyr-parser refuses two forms that YAML allows: a plain value behind a colon and tabs alone, and a line inside of brackets that
-//! begins with tabs. In block indentation a tab stays what it is, an error.
+//! saphyr-parser refuses a line inside of brackets that begins with tabs. In block indentation a tab remains an error.
 
 use std::str::Chars;
-
-use saphyr_parser::input::SkipTabs;
-use saphyr_parser::{BufferedInput, Input};
 
 /// Enough to be indented further than what the brackets stand in.
 const SPACES_OF_A_TAB: usize = 8;
 
-/// A text for the parser.
-pub(super) struct TabsAreBlanks<'a>(BufferedInput<IndentedBrackets<'a>>);
-
-impl<'a> TabsAreBlanks<'a> {
-    pub(super) fn new(text: &'a str) -> Self {
-        Self(BufferedInput::new(IndentedBrackets {
-            rest: text.chars(),
-            spaces: 0,
-            depth: 0,
-            begins_line: true,
-            within: Within::Blanks,
-        }))
-    }
-}
-
-impl Input for TabsAreBlanks<'_> {
-    /// The parser asks behind a colon whether there was more than tabs.
-    fn skip_ws_to_eol(&mut self, skip_tabs: SkipTabs) -> (usize, Result<SkipTabs, &'static str>) {
-        let (skipped, result) = self.0.skip_ws_to_eol(skip_tabs);
-        (
-            skipped,
-            result.map(|found| {
-                SkipTabs::Result(
-                    found.found_tabs(),
-                    found.has_valid_yaml_ws() || found.found_tabs(),
-                )
-            }),
-        )
-    }
-
-    fn lookahead(&mut self, count: usize) {
-        self.0.lookahead(count);
-    }
-
-    fn buflen(&self) -> usize {
-        self.0.buflen()
-    }
-
-    fn bufmaxlen(&self) -> usize {
-        self.0.bufmaxlen()
-    }
-
-    fn raw_read_ch(&mut self) -> char {
-        self.0.raw_read_ch()
-    }
-
-    fn raw_read_non_breakz_ch(&mut self) -> Option<char> {
-        self.0.raw_read_non_breakz_ch()
-    }
-
-    fn skip(&mut self) {
-        self.0.skip();
-    }
-
-    fn skip_n(&mut self, count: usize) {
-        self.0.skip_n(count);
-    }
-
-    fn peek(&self) -> char {
-        self.0.peek()
-    }
-
-    fn peek_nth(&self, n: usize) -> char {
-        self.0.peek_nth(n)
-    }
-}
-
 /// The characters, with spaces for the tabs at the beginning of lines inside of brackets. There indentation means nothing.
-struct IndentedBrackets<'a> {
+pub(super) struct IndentedBrackets<'a> {
     rest: Chars<'a>,
     /// Still to come for a tab.
     spaces: usize,
@@ -132,7 +61,11 @@ impl Iterator for IndentedBrackets<'_> {
     }
 }
 
-impl IndentedBrackets<'_> {
+impl<'a> IndentedBrackets<'a> {
+    pub(super) fn new(text: &'a str) -> Self {
+        Self { rest: text.chars(), spaces: 0, depth: 0, begins_line: true, within: Within::Blanks }
+    }
+
     fn behind(&mut self, c: char, blank_follows: bool) -> Within {
         use Within::*;
         let is_in_brackets = self.depth > 0;

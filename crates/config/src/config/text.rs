@@ -20,6 +20,26 @@ pub(super) fn stray_byte(text: &str) -> Option<u8> {
     text.chars().find_map(|c| u8::try_from(u32::from(c).checked_sub(STRAYS)?).ok())
 }
 
+/// The start of a private-use plane, in which [`escape`] places the characters that are not printable.
+const ESCAPES: u32 = 0xf_0000;
+
+/// Whether YAML 1.2 forbids `c` inside a document.
+fn is_unprintable(c: char) -> bool {
+    (c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{85}'))
+        || matches!(c, '\u{feff}' | '\u{fffe}' | '\u{ffff}')
+}
+
+/// Hides an unprintable character from the parser, which would refuse it even in a comment. Earlier releases accept it.
+pub(super) fn escape(c: char) -> char {
+    char::from_u32(ESCAPES + u32::from(c)).filter(|_| is_unprintable(c)).unwrap_or(c)
+}
+
+/// Reverses [`escape`].
+pub(super) fn unescape(c: char) -> char {
+    let original = u32::from(c).checked_sub(ESCAPES).and_then(char::from_u32);
+    original.filter(|&original| is_unprintable(original)).unwrap_or(c)
+}
+
 /// The text of a file in UTF-8 or UTF-16, with or without a byte-order mark.
 ///
 /// # Errors
@@ -55,9 +75,9 @@ fn utf_8(bytes: &[u8]) -> String {
 }
 
 fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
-    let pairs = bytes.chunks_exact(2);
-    let cut = pairs.remainder().iter().copied().map(stray);
-    let units = pairs.map(|pair| unit([pair[0], pair[1]]));
+    let (pairs, rest) = bytes.as_chunks();
+    let cut = rest.iter().copied().map(stray);
+    let units = pairs.iter().copied().map(unit);
     let half = |error: DecodeUtf16Error| stray((error.unpaired_surrogate() >> 8) as u8);
     char::decode_utf16(units).map(|c| c.unwrap_or_else(half)).chain(cut).collect()
 }

@@ -9,8 +9,8 @@ use std::rc::Rc;
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Span};
 
 use super::error::quoted;
-use super::tabs::TabsAreBlanks;
-use super::text::stray_byte;
+use super::tabs::IndentedBrackets;
+use super::text::{escape, stray_byte, unescape};
 
 /// Mako's files nest four deep.
 const DEPTH_MAX: usize = 64;
@@ -85,7 +85,7 @@ pub(super) fn text(text: &str) -> Rc<Node> {
 /// Reads one document. An empty text is `Null`.
 pub(super) fn parse(text: &str) -> Result<Rc<Node>, Fault> {
     let mut tree = Tree::default();
-    for event in Parser::new(TabsAreBlanks::new(text)) {
+    for event in Parser::new_from_iter(IndentedBrackets::new(text).map(escape)) {
         let (event, span) = event.map_err(|error| not_yaml(text, &error))?;
         tree.take(event, span)?;
     }
@@ -168,7 +168,7 @@ impl Tree {
                 let plain = style == ScalarStyle::Plain;
                 let value = match text.as_ref() {
                     "" | "~" | "null" | "Null" | "NULL" if plain => Value::Null,
-                    _ => Value::Scalar(text.into_owned()),
+                    _ => Value::Scalar(text.chars().map(unescape).collect()),
                 };
                 let line = if matches!(value, Value::Null) { self.key().map_or(line, |(_, line)| *line) } else { line };
                 self.complete(Node { line, value, values: 1, bytes }, anchor)

@@ -214,7 +214,9 @@ fn read_table(header: Header, table: &[u8]) -> Result<VecDeque<Piece>, FrameErro
     }
     let mut end = 0;
     let pieces: VecDeque<Piece> = table
-        .chunks_exact(PIECE_BYTES)
+        .as_chunks::<PIECE_BYTES>()
+        .0
+        .iter()
         .map(|piece| {
             end += u32_at(piece, 0) as usize;
             Piece { end, checksum: u64_at(piece, 4) }

@@ -109,7 +109,8 @@ pub fn newest_chain(chains: &[Listing]) -> Option<&Listing> {
 
 /// The periods that every shard has, ordered by their ends.
 pub fn common_spans(shards: &[Vec<Listing>]) -> Vec<RangeInclusive<u64>> {
-    let mut common = vec![0..=u64::MAX];
+    let all_times = 0..=u64::MAX;
+    let mut common = vec![all_times];
     for spans in shards.iter().map(|it| spans_of(it)) {
         let pairs = common.iter().flat_map(|ours| spans.iter().map(move |its| (ours, its)));
         let overlaps =

@@ -3,6 +3,7 @@
 use super::{Files, SHARD};
 use crate::config::hosts;
 use crate::config::topology::Topology;
+use crate::config::yaml::{self, Value};
 
 const COMMENT: &str = "# Standort München\n";
 
@@ -91,6 +92,17 @@ fn another_encoding_in_a_key_or_value_is_refused_with_its_line() {
     assert_eq!(topology(b"host:\n  p1: m\xfcnchen\n").map(|_| ()), refused("p1: ", "0xFC"));
     assert_eq!(topology(b"host:\n  m\xfcnchen: 10.0.0.1\n").map(|_| ()), refused("", "0xFC"));
     assert_eq!(topology(b"\r\n- \"m\x81\"\n").map(|_| ()), refused("", "0x81"));
+}
+
+#[test]
+fn an_unprintable_character_is_ignored_in_a_comment_and_kept_in_a_value() {
+    let expected = topology(SHARD.as_bytes()).unwrap();
+    for c in ['\x0c', '\x1b', '\x7f', '\u{9c}', '\u{feff}', '\u{ffff}'] {
+        let text = format!("# a{c}b\n{SHARD}bench: [a{c}, '{c}'] # {c}\n");
+        assert_eq!(topology(text.as_bytes()).as_ref(), Ok(&expected), "{c:?}");
+        let value = yaml::parse(&format!("a{c}b")).unwrap();
+        assert!(matches!(&value.value, Value::Scalar(text) if *text == format!("a{c}b")), "{c:?}");
+    }
 }
 
 #[test]

@@ -53,7 +53,7 @@ impl Replica {
         };
         self.snapshots.set_replay_view(replay);
         // An undeclared host may be unable to load after a restart, so it keeps its Raft log.
-        let mark = Some(self.policy().mark.index()).filter(|_| self.host.may_skip_replay());
+        let mark = self.host.may_skip_replay().then_some(self.policy().mark.index());
         let unneeded = self.unneeded_by_all_members().unwrap_or_default();
         self.compactor.set_replay_mark(mark.unwrap_or_default(), unneeded);
     }

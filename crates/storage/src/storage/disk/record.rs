@@ -551,7 +551,7 @@ fn parse_membership(cursor: &mut Cursor) -> Result<(Lineage, MemberId), &'static
     let rows = cursor.take(count.saturating_mul(MEMBER_BYTES), "a membership with fewer members than declared")?;
     let member = |raw: u64| MemberId::new(raw).ok_or("a member id of 0");
     let mut members = Vec::with_capacity(count);
-    for row in rows.chunks_exact(MEMBER_BYTES) {
+    for row in rows.as_chunks::<MEMBER_BYTES>().0 {
         members.push(Member {
             run: RunId(u64_at(row, 0)),
             id: member(u64_at(row, 8))?,
@@ -573,7 +573,7 @@ fn parse_ancestors(cursor: &mut Cursor) -> Result<Vec<u64>, &'static str> {
     let count = cursor.take(ANCESTORS_BYTES, "a truncated list of ancestors")?;
     let bytes = (u64_at(&count, 0) as usize).saturating_mul(ANCESTOR_BYTES);
     let rows = cursor.take(bytes, "fewer ancestors than declared")?;
-    Ok(rows.chunks_exact(ANCESTOR_BYTES).map(|row| u64_at(row, 0)).collect())
+    Ok(rows.as_chunks::<ANCESTOR_BYTES>().0.iter().map(|row| u64_at(row, 0)).collect())
 }
 
 fn parse_entries(cursor: &mut Cursor) -> Result<Batch, &'static str> {
@@ -584,7 +584,7 @@ fn parse_entries(cursor: &mut Cursor) -> Result<Batch, &'static str> {
     }
     let rows = cursor.take((count as usize).saturating_mul(ROW_BYTES), "fewer entries than declared")?;
     let mut bytes = 0u64;
-    for row in rows.chunks_exact(ROW_BYTES) {
+    for row in rows.as_chunks::<ROW_BYTES>().0 {
         bytes += u64::from(u32_at(row, 8)) + u64::from(u32_at(row, 12));
         if entry_type(u64_at(row, 16)).is_none() {
             return Err("an entry of an unknown type");
@@ -611,7 +611,7 @@ impl Batch {
 
     /// Index and term of each entry.
     pub fn terms(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
-        (self.first_index..).zip(self.rows.chunks_exact(ROW_BYTES).map(|row| u64_at(row, 0)))
+        (self.first_index..).zip(self.rows.as_chunks::<ROW_BYTES>().0.iter().map(|row| u64_at(row, 0)))
     }
 
     /// The entries, sharing the record's buffer.
@@ -622,7 +622,7 @@ impl Batch {
             at += length as usize;
             bytes
         };
-        (self.first_index..).zip(self.rows.chunks_exact(ROW_BYTES)).map(move |(index, row)| Entry {
+        (self.first_index..).zip(self.rows.as_chunks::<ROW_BYTES>().0).map(move |(index, row)| Entry {
             index,
             term: u64_at(row, 0),
             // In this order the data lies there.
