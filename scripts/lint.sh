@@ -51,7 +51,7 @@ has_format() {
 lint_rust() {
   local file
   # Through standard input: given a file, rustfmt would format the modules below it as well.
-  while read -r file; do has_format "$file" rustfmt --edition 2021; done < <(linted '*.rs')
+  while read -r file; do has_format "$file" rustfmt --edition 2024; done < <(linted '*.rs')
   cargo clippy --quiet --locked --workspace --all-targets -- -D warnings || failed=1
   cargo clippy --quiet --locked --workspace --no-default-features -- -D warnings || failed=1
 }

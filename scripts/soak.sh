@@ -215,7 +215,7 @@ git_dependency() {
 [package]
 name = "kv"
 version = "0.1.0"
-edition = "2021"
+edition = "2024"
 
 [dependencies]
 mako-raft = { git = "file://$root_dir", rev = "$commit" }

@@ -44,7 +44,7 @@ pub struct mako_raft_counters {
 /// does not have, or one that has no replica in this process while the library runs; MAKO_RAFT_ORDER
 /// before the first setup, and between setup and setup2; MAKO_RAFT_SHUT_DOWN after a shutdown that left
 /// no such counters, since there was no setup2, or this process had no replica of the partition.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_get_counters(
     partition: u32,
     counters: *mut mako_raft_counters,
@@ -84,13 +84,13 @@ pub unsafe extern "C" fn mako_raft_get_counters(
 }
 
 /// How many partitions the shard has; 0 before setup and after shutdown.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_partitions() -> u32 {
     reading(0, helper::partitions)
 }
 
 /// Whether this process keeps its Raft log on disk; false before setup and after shutdown.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_has_data_dir() -> bool {
     reading(false, helper::has_data_dir)
 }
@@ -98,14 +98,14 @@ pub extern "C" fn mako_raft_has_data_dir() -> bool {
 /// Tells the library how many logs the host's un-replayed queue of `partition` holds: the counter
 /// shows it, and a warning is logged when this process becomes the leader while there are any.
 /// An unknown partition is ignored.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_unreplayed(partition: u32, logs: u64) {
     infallible((), || helper::set_unreplayed(partition, logs));
 }
 
 /// Logs one line for each of the first `partitions` partitions: role, term, leader, counters. Role and
 /// term are "unknown" where the library is held up and does not answer within 5 s.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_worker_info_stats(partitions: usize) {
     infallible((), || {
         logging::install();
@@ -119,13 +119,13 @@ pub extern "C" fn mako_raft_worker_info_stats(partitions: usize) {
 /// Blocks until done. Errors: MAKO_RAFT_ORDER (not running, or inside a callback); MAKO_RAFT_NOT_LEADER
 /// where it leads nothing, or lost leadership meanwhile; MAKO_RAFT_QUEUE_FULL, MAKO_RAFT_SHUT_DOWN and
 /// MAKO_RAFT_INTERNAL as mako_raft_submit; MAKO_RAFT_UNFINISHED when nothing was committed for 30 s.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_microbench() -> mako_raft_status {
     checked(helper::microbench)
 }
 
 /// As mako_raft_microbench.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_microbench_queue() -> mako_raft_status {
     checked(helper::microbench)
 }

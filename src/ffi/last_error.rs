@@ -43,7 +43,7 @@ fn cut_at(text: &str, limit: usize) -> usize {
 ///
 /// The text belongs to the library and lives until the next failing call on this thread or the
 /// thread's end, whichever comes first; copy it to keep it. Works in thread_local destructors too.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_last_error() -> *const c_char {
     MESSAGE.with(|message| message.get().cast::<c_char>().cast_const())
 }

@@ -9,14 +9,14 @@ use super::submission::MAKO_RAFT_UNKNOWN_SITE;
 
 /// True while this process leads `partition` and has announced it: logs are then accepted.
 /// False for an unknown partition.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_is_leader(partition: u32) -> bool {
     reading(false, || helper::is_leader(partition))
 }
 
 /// The id of the leader's site in `partition`; MAKO_RAFT_UNKNOWN_SITE where nobody is known to lead
 /// or the partition is unknown, and once the library is shut down or the replica has stopped itself.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_leader_site(partition: u32) -> u16 {
     reading(MAKO_RAFT_UNKNOWN_SITE, || {
         helper::leader_site(partition).unwrap_or(MAKO_RAFT_UNKNOWN_SITE)
@@ -28,7 +28,7 @@ pub extern "C" fn mako_raft_leader_site(partition: u32) -> u16 {
 /// the wish is on its way. Errors: MAKO_RAFT_INVALID for the site of a learner, which can't lead;
 /// MAKO_RAFT_ORDER before setup2, MAKO_RAFT_SHUT_DOWN afterwards, MAKO_RAFT_INTERNAL when the replica
 /// has stopped itself. The wish then changes nothing.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_preferred_leader(site_id: i32) -> mako_raft_status {
     checked(|| helper::set_preferred_leader(site_id))
 }
@@ -44,20 +44,20 @@ pub extern "C" fn mako_raft_set_preferred_leader(site_id: i32) -> mako_raft_stat
 /// disk, say): it then does not ask later. MAKO_RAFT_SHUT_DOWN from
 /// mako_raft_pre_shutdown_step on, MAKO_RAFT_INTERNAL when the replica has stopped itself,
 /// MAKO_RAFT_UNFINISHED when it is held up in the middle of it.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_upgrade_to_leader() -> mako_raft_status {
     checked(helper::upgrade_to_leader)
 }
 
 /// Mako's epoch: 0 at start.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_get_epoch() -> i32 {
     reading(0, helper::epoch)
 }
 
 /// Sets Mako's epoch; -1 increments it. The number lives in this process only. Mako packs it as one
 /// decimal digit: above 9 a warning is logged once.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_epoch(epoch: i32) {
     infallible((), || {
         // The warning is given once, and may come before setup.

@@ -112,7 +112,7 @@ fn tell_panic_of_ours(panic: &PanicHookInfo<'_>) -> bool {
 ///
 /// Errors: MAKO_RAFT_ORDER where the program, being written in Rust, has installed a logger of its
 /// own: messages go there.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_set_log_sink(
     sink: mako_raft_log_sink,
     context: *mut c_void,
@@ -133,7 +133,7 @@ pub unsafe extern "C" fn mako_raft_set_log_sink(
 /// Writes `message` where the library's own messages go. `level` as in mako_raft_log_sink; a value
 /// outside 1..5 counts as the nearest. A null message is ignored. Returns when the message is written, or when
 /// its reader, or the host's sink, has taken none for a second: the process may end next.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_log(level: i32, message: *const c_char) {
     if forked::is_child() {
         // SAFETY: null or a C string.

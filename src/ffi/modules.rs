@@ -103,7 +103,7 @@ pub(super) fn wait_until_unused(which: impl Fn(&Held) -> bool, deadline: Instant
 /// Errors: MAKO_RAFT_ORDER inside a callback, and while a shard handle has callbacks in the module;
 /// MAKO_RAFT_UNFINISHED if a function of the module is still running after 10 s, in which case the
 /// module must not be unloaded.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_withdraw_module(inside: *const c_void) -> mako_raft_status {
     checked(|| {
         not_null(inside, "inside")?;

@@ -46,7 +46,7 @@ pub struct mako_raft_nc_requests(Vec<Vec<i64>>);
 /// Errors: MAKO_RAFT_INVALID for an `nthreads` outside 1..512; MAKO_RAFT_ORDER if the server is
 /// already running; MAKO_RAFT_IO if a port cannot be opened. In that case mako_raft_last_error
 /// names the port, and no port is left open.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_nc_setup_server(
     nthreads: i32,
     host: *const c_char,
@@ -64,7 +64,7 @@ pub unsafe extern "C" fn mako_raft_nc_setup_server(
 /// new ids whenever it generates its network.h. The library knows the ids of Mako versions from
 /// August 2025 to 2026, so only a build that has generated other ids needs this call.
 /// Errors: MAKO_RAFT_INVALID for an unknown kind.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_nc_name_procedure(kind: i32, id: i32) -> mako_raft_status {
     checked(|| {
         wire::name_procedure(read_kind(kind)?, id);
@@ -78,7 +78,7 @@ pub extern "C" fn mako_raft_nc_name_procedure(kind: i32, id: i32) -> mako_raft_s
 ///
 /// On MAKO_RAFT_OK, `*requests` is a new list, which may be empty. Errors: MAKO_RAFT_INVALID for an
 /// unknown kind, or a partition for which mako_raft_nc_setup_server has not opened a port.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_nc_take_requests(
     kind: i32,
     par_id: i32,
@@ -98,7 +98,7 @@ pub unsafe extern "C" fn mako_raft_nc_take_requests(
 /// mako_raft_nc_setup_server. This call does not count as taking requests, and also works after mako_raft_shutdown.
 ///
 /// Errors: MAKO_RAFT_INVALID for a null `dropped`, an unknown kind, or a partition that has never had a port.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_nc_get_dropped(
     kind: i32,
     par_id: i32,
@@ -122,7 +122,7 @@ fn read_kind(kind: i32) -> Result<RequestKind, HelperError> {
 }
 
 /// How many requests the list holds; 0 for null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_nc_requests_count(
     requests: *const mako_raft_nc_requests,
 ) -> usize {
@@ -133,7 +133,7 @@ pub unsafe extern "C" fn mako_raft_nc_requests_count(
 /// Returns the values of the request at `index`, as the client sent them, and stores their number
 /// in `*count`. They are valid as long as the list. If `index` is out of range or the list is null,
 /// it returns null and stores 0.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_nc_requests_get(
     requests: *const mako_raft_nc_requests,
     index: usize,
@@ -149,7 +149,7 @@ pub unsafe extern "C" fn mako_raft_nc_requests_get(
 }
 
 /// Frees the list. Null is ignored.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_nc_requests_free(requests: *mut mako_raft_nc_requests) {
     if !requests.is_null() {
         // SAFETY: made by `Box::into_raw` in mako_raft_nc_take_requests, and given back once.

@@ -32,7 +32,7 @@ impl mako_raft_published {
 
 /// As mako_raft_shard_publish, for the default shard. It can be called at any time, and holds until
 /// the shutdown.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_publish(text: *const c_char) -> mako_raft_status {
     // SAFETY: null or a C string.
     checked(|| helper::publish(&unsafe { c_text::read(text, "text") }?))
@@ -40,14 +40,14 @@ pub unsafe extern "C" fn mako_raft_publish(text: *const c_char) -> mako_raft_sta
 
 /// Returns what this process and the connected members of the default shard have published. A new text
 /// takes a moment to appear. The list is empty before mako_raft_setup2. The call does not block.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_get_published() -> *mut mako_raft_published {
     infallible(null_mut(), || mako_raft_published::handle(&helper::published()))
 }
 
 /// The same for the connected voters of another shard. The list is empty on a learner, and for this
 /// shard or an unknown one. The result is null for null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_get_published(
     cluster: *const mako_raft_cluster,
     shard: u32,
@@ -57,7 +57,7 @@ pub unsafe extern "C" fn mako_raft_cluster_get_published(
 }
 
 /// Frees a list and its texts. Null is ignored.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_published_free(published: *mut mako_raft_published) {
     if !published.is_null() {
         // SAFETY: made by `handle`, and given back once and unchanged.

@@ -22,7 +22,7 @@ use super::mako_raft_status;
 /// Errors: MAKO_RAFT_INVALID for a null callback or an unknown partition; the destructor has then
 /// been called. Before mako_raft_setup the partitions are not known: a callback for one that turns
 /// out not to exist is dropped by setup, with a warning.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_register_for_leader(
     callback: mako_raft_log_callback,
     context: *mut c_void,
@@ -34,7 +34,7 @@ pub unsafe extern "C" fn mako_raft_register_for_leader(
 
 /// Registers the callback for every other log of `partition`: those that another process, or an
 /// earlier run of this one, submitted. Otherwise as mako_raft_register_for_leader.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_register_for_follower(
     callback: mako_raft_log_callback,
     context: *mut c_void,
@@ -66,7 +66,7 @@ fn register_log(
 /// the logs of other replicas. Mako's replay does write, so Mako must not call this.
 ///
 /// Allowed at any time, and effective from the next log on. Forgotten by a clean shutdown.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_read_only_logs(read_only: bool) -> mako_raft_status {
     checked(|| {
         helper::set_read_only_logs(read_only);
@@ -77,7 +77,7 @@ pub extern "C" fn mako_raft_set_read_only_logs(read_only: bool) -> mako_raft_sta
 /// Registers the callback for leadership; the last registration wins. Allowed at any time, also
 /// before mako_raft_setup. Kept through shutdown and the next setup, until replaced.
 /// A null `callback` removes it (the `context` given with the null is destroyed at once).
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_register_leader_election_callback(
     callback: mako_raft_election_callback,
     context: *mut c_void,
@@ -91,7 +91,7 @@ pub unsafe extern "C" fn mako_raft_register_leader_election_callback(
 /// Registers the callback for the outcomes of logs accepted here; the last registration wins.
 /// Allowed at any time. Kept through shutdown and the next setup, until replaced. A null `callback`
 /// removes it (the `context` given with the null is destroyed at once).
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_register_outcome_callback(
     callback: mako_raft_outcome_callback,
     context: *mut c_void,

@@ -21,7 +21,7 @@ pub struct mako_raft_names(Vec<CString>);
 pub struct mako_raft_hosts(Vec<(CString, CString)>);
 
 /// The library's version, "major.minor.patch". A static string.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_version() -> *const c_char {
     concat!(env!("CARGO_PKG_VERSION"), "\0").as_ptr().cast()
 }
@@ -40,7 +40,7 @@ pub extern "C" fn mako_raft_version() -> *const c_char {
 /// MAKO_RAFT_IO for a directory that can't be used,
 /// MAKO_RAFT_ORDER for a second setup without a shutdown (which changes nothing), inside a
 /// callback, or after a shutdown that returned MAKO_RAFT_UNFINISHED.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_setup(
     argc: i32,
     argv: *const *const c_char,
@@ -84,14 +84,14 @@ unsafe fn read_arguments(argc: i32, argv: *const *const c_char) -> Result<Vec<St
 }
 
 /// How many names the list holds; 0 for null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_names_count(names: *const mako_raft_names) -> usize {
     // SAFETY: null or a live list.
     unsafe { names.as_ref() }.map_or(0, |list| list.0.len())
 }
 
 /// The name at `index`; null past the end or for a null list. The text lives as long as the list.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_names_get(names: *const mako_raft_names, index: usize) -> *const c_char {
     // SAFETY: null or a live list.
     let name = unsafe { names.as_ref() }.and_then(|list| list.0.get(index));
@@ -99,7 +99,7 @@ pub unsafe extern "C" fn mako_raft_names_get(names: *const mako_raft_names, inde
 }
 
 /// Frees the list. Null is ignored.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_names_free(names: *mut mako_raft_names) {
     if !names.is_null() {
         // SAFETY: made by `Box::into_raw` in mako_raft_setup, and given back once.
@@ -115,7 +115,7 @@ pub unsafe extern "C" fn mako_raft_names_free(names: *mut mako_raft_names) {
 /// MAKO_RAFT_IO when the address can't be bound, or there are no descriptors or threads left (after
 /// which setup2 may be tried again). Looking up names takes the system's time for this process's own, which
 /// is waited for, and 2 s at most for the peers', which goes on later.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_setup2(action: i32, shard_index: i32) -> mako_raft_status {
     logging::settled(checked(|| {
         exiting::watch();
@@ -135,7 +135,7 @@ pub extern "C" fn mako_raft_setup2(action: i32, shard_index: i32) -> mako_raft_s
 ///
 /// May be called again, after a shutdown, or without a setup: then it does nothing.
 /// Errors: MAKO_RAFT_ORDER inside a callback.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_pre_shutdown_step() -> mako_raft_status {
     checked(helper::pre_shutdown_step)
 }
@@ -153,7 +153,7 @@ pub extern "C" fn mako_raft_pre_shutdown_step() -> mako_raft_status {
 /// Errors: MAKO_RAFT_ORDER inside a callback; MAKO_RAFT_UNFINISHED when a callback, or the destructor of
 /// a thread_local object on a thread that has called back, is still running 10 s after shutdown began, or
 /// 2 s after the drain where raft.drain_ms is longer (its thread is left alone, and a later setup is refused).
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_shutdown() -> mako_raft_status {
     logging::settled(checked(helper::shutdown))
 }
@@ -168,7 +168,7 @@ pub extern "C" fn mako_raft_shutdown() -> mako_raft_status {
 /// would have to do it (in a logger that a program in Rust has installed); nothing was changed, and the text says why.
 /// MAKO_RAFT_UNFINISHED where it was begun and no answer came: the status shows whether it was done.
 /// MAKO_RAFT_SHUT_DOWN after shutdown, MAKO_RAFT_INTERNAL when the replica has stopped itself.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_restore_alone() -> mako_raft_status {
     checked(helper::restore_alone)
 }
@@ -177,7 +177,7 @@ pub extern "C" fn mako_raft_restore_alone() -> mako_raft_status {
 ///
 /// On MAKO_RAFT_OK, `*hosts` is a new list. Errors: MAKO_RAFT_INVALID for a file
 /// that can't be read, is not YAML, or has no such section.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_get_hosts(
     file: *const c_char,
     hosts: *mut *mut mako_raft_hosts,
@@ -196,14 +196,14 @@ pub unsafe extern "C" fn mako_raft_get_hosts(
 }
 
 /// How many hosts the list holds; 0 for null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_hosts_count(hosts: *const mako_raft_hosts) -> usize {
     // SAFETY: null or a live list.
     unsafe { hosts.as_ref() }.map_or(0, |list| list.0.len())
 }
 
 /// The process name at `index`; null past the end or for a null list. Lives as long as the list.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_hosts_name(hosts: *const mako_raft_hosts, index: usize) -> *const c_char {
     // SAFETY: null or a live list.
     let host = unsafe { hosts.as_ref() }.and_then(|list| list.0.get(index));
@@ -211,7 +211,7 @@ pub unsafe extern "C" fn mako_raft_hosts_name(hosts: *const mako_raft_hosts, ind
 }
 
 /// The address at `index`; null past the end or for a null list. Lives as long as the list.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_hosts_address(
     hosts: *const mako_raft_hosts,
     index: usize,
@@ -222,7 +222,7 @@ pub unsafe extern "C" fn mako_raft_hosts_address(
 }
 
 /// Frees the list. Null is ignored.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_hosts_free(hosts: *mut mako_raft_hosts) {
     if !hosts.is_null() {
         // SAFETY: made by `Box::into_raw` in mako_raft_get_hosts, and given back once.
@@ -232,7 +232,7 @@ pub unsafe extern "C" fn mako_raft_hosts_free(hosts: *mut mako_raft_hosts) {
 
 /// True on a thread that is inside one of this library's callbacks or the destructor of its context, and
 /// on the library's own threads in the destructors of C++ thread_local objects.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_in_callback() -> bool {
     reading(false, helper::in_callback)
 }

@@ -38,7 +38,7 @@ pub enum mako_raft_database_state {
 /// other replicas stop waiting for it (raft.slow_member_ms). Between a shutdown and the next setup,
 /// it returns the state of the previous incarnation. For a partition that has no replica in this
 /// process, it returns MAKO_RAFT_DATABASE_UNKNOWN.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_get_database_state(partition: u32) -> mako_raft_database_state {
     use mako_raft_database_state::*;
     reading(MAKO_RAFT_DATABASE_UNKNOWN, || match helper::has_complete_database(partition) {
@@ -146,7 +146,7 @@ impl HostDatabase for CallbacksOfDatabase {
 /// Allowed at any time; the last registration of a partition wins. Forgotten by a clean shutdown.
 /// Errors: MAKO_RAFT_INVALID for a null callback or an unknown partition; the destructor has then been
 /// called.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_register_database(
     partition: u32,
     save: mako_raft_save_callback,
@@ -187,7 +187,7 @@ pub const MAKO_RAFT_SAVE_LIVE_SCAN: i32 = 2;
 /// Call it before the first mako_raft_register_database. Forgotten by a clean shutdown.
 /// Errors: MAKO_RAFT_INVALID for any other value; MAKO_RAFT_ORDER if callbacks have already been
 /// registered under another mode.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_save_mode(mode: i32) -> mako_raft_status {
     checked(|| {
         helper::set_save_mode(save_mode_of(mode, "set_save_mode").map_err(HelperError::Invalid)?)
@@ -222,7 +222,7 @@ pub(super) fn save_mode_of(value: i32, name: &str) -> Result<SaveMode, String> {
 /// the end of the shard's log, an error is logged and the database counts as missing.
 /// Errors: MAKO_RAFT_INVALID for an unknown partition, and after mako_raft_setup2 for a slot above all
 /// that were committed here, loaded, or given before mako_raft_setup2.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_persisted(partition: u32, slot: u64) -> mako_raft_status {
     checked(|| helper::set_persisted(partition, slot))
 }
@@ -237,7 +237,7 @@ fn over(why: String) -> HelperError {
 ///
 /// Errors: MAKO_RAFT_UNFINISHED if the save has ended and the state is no longer needed. The writer
 /// must still be passed to mako_raft_state_finish.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_state_write(
     writer: *mut mako_raft_state_writer,
     bytes: *const c_void,
@@ -258,7 +258,7 @@ pub unsafe extern "C" fn mako_raft_state_write(
 
 /// Whether the save has ended, so that a write would fail. For a scan whose writes can be far apart,
 /// because a failover may be waiting for it. True for a null writer.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_state_is_cancelled(
     writer: *const mako_raft_state_writer,
 ) -> bool {
@@ -288,7 +288,7 @@ impl AsRef<[u8]> for Given {
 
 /// Like mako_raft_state_write, but neither copies nor waits. The library owns `bytes` until it
 /// calls `destructor(context)`, which it does exactly once, on any thread, even after an error.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_state_give(
     writer: *mut mako_raft_state_writer,
     bytes: *const c_void,
@@ -312,7 +312,7 @@ pub unsafe extern "C" fn mako_raft_state_give(
 /// `writer` is ignored.
 ///
 /// Errors: as for mako_raft_state_write. The writer is freed even after an error.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_state_finish(
     writer: *mut mako_raft_state_writer,
     failure: *const c_char,
@@ -335,7 +335,7 @@ pub unsafe extern "C" fn mako_raft_state_finish(
 
 /// The total number of bytes in a partition's state, including those already read, so that the load
 /// callback can allocate once. 0 for a null reader.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_state_size(reader: *const mako_raft_state_reader) -> u64 {
     // SAFETY: null, or the reader of the running callback, whose target lives during that call.
     reading(0, || unsafe { reader.as_ref().map_or(0, |reader| (*reader.0).size()) })
@@ -346,7 +346,7 @@ pub unsafe extern "C" fn mako_raft_state_size(reader: *const mako_raft_state_rea
 ///
 /// Errors: MAKO_RAFT_UNFINISHED if the snapshot is damaged or the load was cancelled. The bytes read so
 /// far must not be used: the callback returns false, and is called again later.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_state_read(
     reader: *mut mako_raft_state_reader,
     buffer: *mut c_void,

@@ -35,7 +35,7 @@ pub const MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER: i32 = 3;
 ///
 /// Allowed at any time, and best called before mako_raft_setup2. Forgotten by a clean shutdown.
 /// Errors: MAKO_RAFT_INVALID for any other value.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_on_step_down(declaration: i32) -> mako_raft_status {
     checked(|| declaration_of(declaration, "set_on_step_down").map(helper::set_on_step_down))
 }
@@ -114,7 +114,7 @@ impl PauseCallbacks for Registered {
 /// Allowed at any time; the last registration wins, and two null callbacks remove it. Forgotten by
 /// a clean shutdown. Errors: MAKO_RAFT_INVALID if only one callback is null; the destructor has
 /// then been called.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_register_pause(
     pause: mako_raft_pause_callback,
     resume: mako_raft_pause_callback,

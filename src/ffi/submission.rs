@@ -40,7 +40,7 @@ pub const MAKO_RAFT_UNKNOWN_SITE: u16 = 65535;
 /// MAKO_RAFT_ORDER before setup2, MAKO_RAFT_INTERNAL once the replica has stopped itself (a full disk,
 /// say; the text tells why). The log was then not accepted and will not be delivered. The library assumes
 /// that the host had executed it: see mako_raft_set_on_step_down.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C-unwind" fn mako_raft_submit(
     log: *const c_char,
     len: usize,
@@ -108,7 +108,7 @@ unsafe fn log_bytes<'a>(log: *const c_char, len: usize) -> Result<&'a [u8], Stri
 /// Counts a log that the caller's own layer refused (Mako's C++ functions take an int length, which
 /// may be negative) as submitted and refused, and warns at a bounded rate with `reason`.
 /// `reason` may be null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_refuse(partition: u32, reason: *const c_char) {
     infallible((), || {
         logging::install();
@@ -122,14 +122,14 @@ pub unsafe extern "C" fn mako_raft_refuse(partition: u32, reason: *const c_char)
 /// after a failed mako_raft_submit or after mako_raft_refuse. It records that the host was not told
 /// about the refusal, so the status can show its database as diverged. Changes no counter, and works
 /// in C++ thread_local destructors.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_report_dropped(partition: u32) {
     infallible((), || helper::report_dropped(partition));
 }
 
 /// Stores how many logs of `partition` have been accepted here and are neither delivered here nor
 /// lost. Errors: MAKO_RAFT_INVALID for an unknown partition or a null `outstanding`.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_get_outstanding_logs(
     partition: u32,
     outstanding: *mut u64,
@@ -155,7 +155,7 @@ fn unknown_partition(partition: u32) -> HelperError {
 /// or the library shuts down; there is no other bound. Errors: MAKO_RAFT_INVALID for an unknown
 /// partition, MAKO_RAFT_ORDER inside a callback or before setup2, MAKO_RAFT_SHUT_DOWN after a shutdown
 /// without a setup2 before it (after any other it returns at once).
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C-unwind" fn mako_raft_wait_for_submit(partition: u32) -> mako_raft_status {
     let mut since = None;
     // SAFETY: neither this function nor the closure has anything to drop.
@@ -171,13 +171,13 @@ pub extern "C-unwind" fn mako_raft_wait_for_submit(partition: u32) -> mako_raft_
 /// Submits the eight bytes "no-ops:E" to every partition of this process. Receivers read one digit:
 /// MAKO_RAFT_INVALID for an epoch outside 0..9, with nothing submitted. Otherwise fails like
 /// mako_raft_submit.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_send_no_ops_for_mark(epoch: i32) -> mako_raft_status {
     checked(|| helper::send_no_ops_for_mark(epoch))
 }
 
 /// As mako_raft_send_no_ops_for_mark.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_send_no_ops_to_all_workers(epoch: i32) -> mako_raft_status {
     checked(|| helper::send_no_ops_to_all_workers(epoch))
 }
@@ -188,7 +188,7 @@ pub extern "C" fn mako_raft_send_no_ops_to_all_workers(epoch: i32) -> mako_raft_
 ///
 /// `log` and `len` are the log's; `log` may be null when `len` is 0. `timestamp` and `status` may be
 /// null. Errors: MAKO_RAFT_INVALID for a null log with a length, or a length that no memory has.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_decode_value(
     value: u32,
     log: *const c_char,

@@ -42,7 +42,7 @@ fn required<T>(argument: Option<T>, name: &str) -> Result<T, ChannelError> {
 
 /// Declares whether this host accepts channels. Call it with true before the host's first start.
 /// With false, it also makes mako_raft_cluster_accept_channel return.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_set_accepts_channels(
     cluster: *const mako_raft_cluster,
     accepts: bool,
@@ -53,7 +53,7 @@ pub unsafe extern "C" fn mako_raft_cluster_set_accepts_channels(
 
 /// Whether the leader of `shard` accepts channels from this host in the epoch of its last start.
 /// Both processes need level 10.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_accepts_channels(
     cluster: *const mako_raft_cluster,
     shard: u32,
@@ -64,7 +64,7 @@ pub unsafe extern "C" fn mako_raft_cluster_accepts_channels(
 
 /// Waits for the next channel from another shard. Returns null if this host accepts none, or the
 /// replica has shut down.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_accept_channel(
     cluster: *const mako_raft_cluster,
 ) -> *mut mako_raft_channel {
@@ -75,7 +75,7 @@ pub unsafe extern "C" fn mako_raft_cluster_accept_channel(
 
 /// Opens a channel to the leader of `shard` in `epoch`, and writes it to `channel`. The other host
 /// learns `tag`, which may be the number of the worker. A failure has no effect in that shard.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_open_channel(
     cluster: *const mako_raft_cluster,
     shard: u32,
@@ -95,21 +95,21 @@ pub unsafe extern "C" fn mako_raft_cluster_open_channel(
 }
 
 /// The shard at the other end.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_channel_shard(channel: *const mako_raft_channel) -> u32 {
     // SAFETY: null or a live handle.
     reading(0, || unsafe { channel.as_ref() }.map_or(0, |it| it.channel.shard()))
 }
 
 /// The cluster epoch that the channel belongs to.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_channel_epoch(channel: *const mako_raft_channel) -> u64 {
     // SAFETY: null or a live handle.
     reading(0, || unsafe { channel.as_ref() }.map_or(0, |it| it.channel.epoch()))
 }
 
 /// The number that the caller has given the channel.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_channel_tag(channel: *const mako_raft_channel) -> u32 {
     // SAFETY: null or a live handle.
     reading(0, || unsafe { channel.as_ref() }.map_or(0, |it| it.channel.tag()))
@@ -118,7 +118,7 @@ pub unsafe extern "C" fn mako_raft_channel_tag(channel: *const mako_raft_channel
 /// Sends a message of at most 16 MiB. It waits only if the connection is full, and only while the
 /// epoch runs. After an error, the other side does not get the message, and unless the error is
 /// `MAKO_RAFT_INVALID`, the channel is closed.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_channel_send(
     channel: *const mako_raft_channel,
     data: *const c_char,
@@ -161,7 +161,7 @@ unsafe fn deliver(
 /// Waits for a message while the epoch runs. Use it for a reply, and while locks are held. The bytes
 /// are valid until the next message is received, or the channel is freed. After the timeout and the
 /// end of the epoch, the channel is still open.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_channel_receive(
     channel: *const mako_raft_channel,
     timeout_ms: u64,
@@ -174,7 +174,7 @@ pub unsafe extern "C" fn mako_raft_channel_receive(
 
 /// The same, but it waits until the channel is closed. The caller may start its epoch earlier and end
 /// it later than this host, and needs a refusal meanwhile.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_channel_next_call(
     channel: *const mako_raft_channel,
     data: *mut *const c_char,
@@ -186,7 +186,7 @@ pub unsafe extern "C" fn mako_raft_channel_next_call(
 
 /// Ends the channel for both sides, and wakes the thread that waits on it. Any thread may call it.
 /// The library closes a channel once every shard has left its epoch.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_channel_close(channel: *const mako_raft_channel) {
     // SAFETY: null or a live handle.
     if let Some(handle) = unsafe { channel.as_ref() } {
@@ -195,7 +195,7 @@ pub unsafe extern "C" fn mako_raft_channel_close(channel: *const mako_raft_chann
 }
 
 /// Closes and frees a channel that no other thread uses.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_channel_free(channel: *mut mako_raft_channel) {
     if !channel.is_null() {
         // SAFETY: a live handle, which `handle` has leaked.

@@ -50,7 +50,7 @@ unsafe fn write_leader(found: Option<ShardMember>, leader: *mut mako_raft_cluste
 /// the member table. The shard need not be in a cluster, and the leader's host may not execute yet.
 /// Returns false if no leader is known, before mako_raft_setup2 and after the shutdown. Any thread may
 /// call it.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_get_leader(leader: *mut mako_raft_cluster_leader) -> bool {
     // SAFETY: null or the caller's structure.
     infallible(false, || unsafe { write_leader(helper::leader(), leader) })
@@ -68,13 +68,13 @@ pub(in crate::ffi) unsafe fn with<T: Default>(
 
 /// Returns a new handle for the cluster of the default shard. It is null before mako_raft_setup, and
 /// unless raft.cluster is set. Such a shard needs a host with a watermark and an undo callback.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_get_cluster() -> *mut mako_raft_cluster {
     infallible(null_mut(), || mako_raft_cluster::handle(helper::cluster()))
 }
 
 /// Frees a handle. It does not affect the replica.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_free(cluster: *mut mako_raft_cluster) {
     if !cluster.is_null() {
         // SAFETY: a live handle, which `handle` has leaked.
@@ -83,14 +83,14 @@ pub unsafe extern "C" fn mako_raft_cluster_free(cluster: *mut mako_raft_cluster)
 }
 
 /// The number of this shard: its position in the cluster file, from 0.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_shard(cluster: *const mako_raft_cluster) -> u32 {
     // SAFETY: null or a live handle.
     unsafe { with(cluster, Cluster::shard) }
 }
 
 /// The number of shards.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_shards(cluster: *const mako_raft_cluster) -> u32 {
     // SAFETY: null or a live handle.
     unsafe { with(cluster, Cluster::shards) }
@@ -98,14 +98,14 @@ pub unsafe extern "C" fn mako_raft_cluster_shards(cluster: *const mako_raft_clus
 
 /// The cluster epoch of the host's last start, which every call to another shard must carry. Read
 /// it in `start_executing`. Epoch 0 is the initial load, and has no such calls.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_epoch(cluster: *const mako_raft_cluster) -> u64 {
     // SAFETY: null or a live handle.
     unsafe { with(cluster, |it| it.epoch().number) }
 }
 
 /// Writes the leader of `shard` in that epoch. Returns false in epoch 0, and for an unknown shard.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_get_leader(
     cluster: *const mako_raft_cluster,
     shard: u32,
@@ -120,7 +120,7 @@ pub unsafe extern "C" fn mako_raft_cluster_get_leader(
 /// Whether transactions of `epoch` can still be completed. Once it is false, `stop_executing` must not
 /// wait for other shards any more: it wakes the workers that do, and frees the locks that other
 /// shards hold here.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_is_running(
     cluster: *const mako_raft_cluster,
     epoch: u64,
@@ -131,7 +131,7 @@ pub unsafe extern "C" fn mako_raft_cluster_is_running(
 
 /// The highest timestamp that any shard is known to have used. Raise the host's clock to it before
 /// each promise, or an idle shard holds back the others.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_clock(cluster: *const mako_raft_cluster) -> u64 {
     // SAFETY: null or a live handle.
     unsafe { with(cluster, Cluster::clock) }
@@ -140,7 +140,7 @@ pub unsafe extern "C" fn mako_raft_cluster_clock(cluster: *const mako_raft_clust
 /// Reports that a call to another shard has failed, so its effect is unknown. This ends `epoch` in
 /// all shards, and is ignored if the epoch has already ended. Call it before the worker parks or
 /// promises.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_call_failed(
     cluster: *const mako_raft_cluster,
     epoch: u64,
@@ -151,7 +151,7 @@ pub unsafe extern "C" fn mako_raft_cluster_call_failed(
 
 /// Reports that the initial load has been submitted, or that there is none. Call it after every
 /// start in epoch 0.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_finish_load(cluster: *const mako_raft_cluster) {
     // SAFETY: null or a live handle.
     unsafe { with(cluster, Cluster::finish_load) }

@@ -103,7 +103,7 @@ impl FailoverHost for Registered {
 ///
 /// Call it before mako_raft_setup2, on every replica. A clean shutdown forgets it.
 /// Errors: MAKO_RAFT_INVALID for a null callback; MAKO_RAFT_ORDER after mako_raft_setup2.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_register_failover(
     callbacks: *const mako_raft_failover_callbacks,
     replica_failed: mako_raft_failure_callback,
@@ -118,7 +118,7 @@ pub unsafe extern "C" fn mako_raft_register_failover(
 
 /// The same for a host that can undo. After a change of leader or a refused log, `undo` then takes the
 /// place of the snapshot. If it is null, this is mako_raft_register_failover.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_register_failover_with_undo(
     callbacks: *const mako_raft_failover_callbacks,
     undo: mako_raft_undo_callback,
@@ -146,7 +146,7 @@ pub unsafe extern "C" fn mako_raft_register_failover_with_undo(
 /// It never waits. Errors, which do not affect the database: MAKO_RAFT_NOT_LEADER;
 /// MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_INVALID for an unknown partition; MAKO_RAFT_ORDER before
 /// mako_raft_setup2 or without mako_raft_register_failover.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_promise(partition: u32, timestamp: u64) -> mako_raft_status {
     checked(|| helper::promise(partition, timestamp))
 }
@@ -154,7 +154,7 @@ pub extern "C" fn mako_raft_promise(partition: u32, timestamp: u64) -> mako_raft
 /// Returns the watermark. Transactions that this host has executed since its last takeover, with
 /// timestamps up to the watermark, survive any failover and may be acknowledged. It is 0 at first,
 /// and does not advance while another replica leads. The call does not block.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_watermark() -> u64 {
     reading(0, helper::watermark)
 }
@@ -166,7 +166,7 @@ pub extern "C" fn mako_raft_watermark() -> u64 {
 ///
 /// It stays fixed from the moment at which a save's position is fixed until that save has ended.
 /// It is 0 at first, and while a snapshot is loaded. The call does not block.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_replay_floor() -> u64 {
     reading(0, helper::replay_floor)
 }
@@ -174,14 +174,14 @@ pub extern "C" fn mako_raft_replay_floor() -> u64 {
 /// For a host whose timestamps can run out. `own` is the highest that it can handle, and `unreported`
 /// is assumed for a member that has declared nothing. Once half of the lowest limit is used, the log
 /// and the status warn. It can be called at any time, and holds until the shutdown.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_timestamp_limit(own: u64, unreported: u64) {
     infallible((), || helper::set_timestamp_limit(own, unreported));
 }
 
 /// The lowest such limit among the members, which the host must not pass. An absent member counts with
 /// its last report to this process. It is 0 if unknown. It waits for the library's event loop.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_timestamp_limit() -> u64 {
     infallible(0, || helper::timestamp_limit().unwrap_or(0))
 }

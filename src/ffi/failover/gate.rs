@@ -55,7 +55,7 @@ impl mako_raft_gate {
 }
 
 /// Returns a new gate, which is closed. Never null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_gate_new() -> *mut mako_raft_gate {
     sanitizer::prepare();
     Box::into_raw(Box::default())
@@ -63,7 +63,7 @@ pub extern "C" fn mako_raft_gate_new() -> *mut mako_raft_gate {
 
 /// Ends the use of a gate. Workers that are parked in it stay parked forever. Its few bytes remain
 /// valid, so a static destructor may call this during exit() while workers still run.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_gate_free(gate: *mut mako_raft_gate) {
     // The library cannot tell that exit() has begun unless it was set up, nor that no worker is
     // about to enter. The list only keeps leak detectors quiet.
@@ -75,14 +75,14 @@ pub unsafe extern "C" fn mako_raft_gate_free(gate: *mut mako_raft_gate) {
 }
 
 /// Returns the argument for MAKO_RAFT_GATE_IS_OPEN. It is valid as long as the gate.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_gate_open_flag(gate: *const mako_raft_gate) -> *const u32 {
     // SAFETY: null or a live gate.
     unsafe { gate.as_ref() }.map_or(null(), |gate| gate.inner.open_flag().as_ptr().cast_const())
 }
 
 /// Lets the workers run. Call it in `start_executing`.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_gate_open(gate: *const mako_raft_gate) {
     // SAFETY: null or a live gate.
     unsafe { call(gate, mako_raft_gate::open) }
@@ -90,14 +90,14 @@ pub unsafe extern "C" fn mako_raft_gate_open(gate: *const mako_raft_gate) {
 
 /// Closes the gate, and waits until every worker has left. Call it in `stop_executing`. A worker
 /// that has entered must not call it, or shut the library down, because it would wait for itself.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_gate_close(gate: *const mako_raft_gate) {
     // SAFETY: null or a live gate.
     unsafe { call(gate, mako_raft_gate::close) }
 }
 
 /// Closes the gate permanently, and releases the parked workers. Call it before joining them.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_gate_shut_down(gate: *const mako_raft_gate) {
     // SAFETY: null or a live gate.
     unsafe { call(gate, mako_raft_gate::shut_down) }
@@ -105,14 +105,14 @@ pub unsafe extern "C" fn mako_raft_gate_shut_down(gate: *const mako_raft_gate) {
 
 /// Parks until the gate is open, and counts the caller as a running worker. Returns false, without
 /// counting it, after mako_raft_gate_shut_down. pthread_cancel does not end the wait.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_gate_enter(gate: *const mako_raft_gate) -> bool {
     // SAFETY: null or a live gate.
     unsafe { call(gate, mako_raft_gate::enter) }
 }
 
 /// Stops counting a worker that has entered. It must have submitted everything that it executed.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_gate_leave(gate: *const mako_raft_gate) {
     // SAFETY: null or a live gate.
     unsafe { call(gate, mako_raft_gate::leave) }

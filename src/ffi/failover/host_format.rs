@@ -10,7 +10,7 @@ use crate::helper;
 ///
 /// Once every member supports level 10 and has declared a format above 0, the shard moves to that
 /// level, which ends the possibility of a rollback. A lower raft.level_max on any member prevents that.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_host_format(newest: u32) {
     infallible((), || helper::set_host_format(newest));
 }
@@ -19,7 +19,7 @@ pub extern "C" fn mako_raft_set_host_format(newest: u32) {
 /// absent member counts with its last report to this process, and one that was never heard as 0, so
 /// the result can fall. It is 0 until the shard has committed level 10, and before mako_raft_setup2.
 /// It waits for the library's event loop.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_host_format() -> u32 {
     infallible(0, helper::host_format)
 }

@@ -13,14 +13,14 @@ use super::{checked, not_null, required, store, string, timeout};
 
 /// Whether this replica leads and accepts logs; false for null. Another replica may have taken over
 /// without its knowledge, so this does not replace mako_raft_shard_read_barrier.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_is_leader(shard: *const mako_raft_shard) -> bool {
     // SAFETY: null or a live handle.
     reading(false, || unsafe { shard.as_ref() }.is_some_and(|handle| handle.shard.is_leader()))
 }
 
 /// Stores the status as JSON, as the status endpoint serves it. Free it with mako_raft_text_free.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_status(
     shard: *const mako_raft_shard,
     json: *mut *mut c_char,
@@ -34,7 +34,7 @@ pub unsafe extern "C" fn mako_raft_shard_status(
 ///
 /// If this replica has raft.data_dir, raft.tls or raft.cluster, that process needs its own: append a
 /// `raft` section, pass a second file, or set MAKO_RAFT_*. Its start names those that it lacks.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_members(
     shard: *const mako_raft_shard,
     yaml: *mut *mut c_char,
@@ -61,7 +61,7 @@ unsafe fn store_text(
 
 /// Frees the text of mako_raft_shard_status, mako_raft_shard_members or mako_raft_shard_check. Null is
 /// ignored.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_text_free(text: *mut c_char) {
     if !text.is_null() {
         // SAFETY: made by `CString::into_raw`, and given back once with its length unchanged.
@@ -75,7 +75,7 @@ pub unsafe extern "C" fn mako_raft_text_free(text: *mut c_char) {
 ///
 /// Errors: MAKO_RAFT_ORDER if the shard exists, and inside a callback; MAKO_RAFT_UNFINISHED after the
 /// timeout.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_init(
     shard: *const mako_raft_shard,
     timeout_ms: i64,
@@ -88,7 +88,7 @@ pub unsafe extern "C" fn mako_raft_shard_init(
 /// has met an older one. Stop the older shard permanently first.
 ///
 /// Errors: MAKO_RAFT_ORDER if it is not halted or still reaches the older shard, and inside a callback.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_resume(shard: *const mako_raft_shard) -> mako_raft_status {
     // SAFETY: the caller gives a live handle.
     checked(|| unsafe { required(shard, "shard") }?.shard.resume())
@@ -98,7 +98,7 @@ pub unsafe extern "C" fn mako_raft_shard_resume(shard: *const mako_raft_shard) -
 ///
 /// Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;
 /// MAKO_RAFT_ORDER inside a callback.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_transfer_leadership(
     shard: *const mako_raft_shard,
     process: *const c_char,
@@ -116,7 +116,7 @@ pub unsafe extern "C" fn mako_raft_shard_transfer_leadership(
 ///
 /// Errors: MAKO_RAFT_ORDER if the change would cost the quorum or the last usable database, and
 /// inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_add_member(
     shard: *const mako_raft_shard,
     process: *const c_char,
@@ -132,7 +132,7 @@ pub unsafe extern "C" fn mako_raft_shard_add_member(
 }
 
 /// Gives a member another address. Otherwise as mako_raft_shard_add_member.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_update_member(
     shard: *const mako_raft_shard,
     process: *const c_char,
@@ -148,7 +148,7 @@ pub unsafe extern "C" fn mako_raft_shard_update_member(
 }
 
 /// Removes a member. Otherwise as mako_raft_shard_add_member.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_remove_member(
     shard: *const mako_raft_shard,
     process: *const c_char,
@@ -185,7 +185,7 @@ unsafe fn read_address(address: *const c_char) -> Result<Address, Error> {
 ///
 /// Errors: MAKO_RAFT_ORDER if no replica can save, and inside a callback; MAKO_RAFT_UNFINISHED after
 /// the timeout.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_snapshot(
     shard: *const mako_raft_shard,
     timeout_ms: i64,
@@ -205,7 +205,7 @@ pub unsafe extern "C" fn mako_raft_shard_snapshot(
 ///
 /// Errors: MAKO_RAFT_ORDER without a digest callback, if an election has cancelled the check, and inside
 /// a callback; MAKO_RAFT_UNFINISHED after the timeout.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_check(
     shard: *const mako_raft_shard,
     timeout_ms: i64,
@@ -230,7 +230,7 @@ pub unsafe extern "C" fn mako_raft_shard_check(
 ///
 /// Errors: MAKO_RAFT_ORDER if this replica is not a current member or cannot supply a complete backup,
 /// and inside a callback; MAKO_RAFT_IO if the file exists or cannot be written.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_backup(
     shard: *const mako_raft_shard,
     path: *const c_char,
@@ -251,7 +251,7 @@ pub unsafe extern "C" fn mako_raft_shard_backup(
 ///
 /// Errors: MAKO_RAFT_ORDER if a leader, a majority or a better survivor is within reach, for a few
 /// seconds after the failure, and inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_force_new_cluster(
     shard: *const mako_raft_shard,
     timeout_ms: i64,

@@ -71,7 +71,7 @@ impl DigestFunction {
 /// Whether the digest that this thread is computing is no longer wanted, because of an election, a
 /// timeout or a shutdown. The callback should then return at once; its result is ignored. False
 /// outside a digest callback. It takes no lock.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_digest_is_cancelled() -> bool {
     // SAFETY: the pointer is set only during the call that borrows its target.
     unsafe { CANCELLATION.get().as_ref() }.is_some_and(Cancellation::is_cancelled)
@@ -84,7 +84,7 @@ pub extern "C" fn mako_raft_digest_is_cancelled() -> bool {
 /// Allowed at any time; the last registration of a partition wins, and a null callback removes it.
 /// Forgotten by a clean shutdown. Errors: MAKO_RAFT_INVALID for an unknown partition; the destructor
 /// has then been called.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_register_digest(
     partition: u32,
     callback: mako_raft_digest_callback,

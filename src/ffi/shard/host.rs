@@ -552,7 +552,7 @@ impl<T> Stream<T> {
 /// Appends a copy of `length` bytes to a response or to a saved state.
 ///
 /// Errors: MAKO_RAFT_UNFINISHED if the save has been cancelled or has failed, even if `length` is 0.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_output_write(
     output: *mut mako_raft_output<'_>,
     bytes: *const c_void,
@@ -572,7 +572,7 @@ pub unsafe extern "C" fn mako_raft_output_write(
 /// That is less than `capacity` only at the end.
 ///
 /// Errors: MAKO_RAFT_UNFINISHED if the snapshot is damaged or the load has been cancelled.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_input_read(
     input: *mut mako_raft_input<'_>,
     buffer: *mut c_void,

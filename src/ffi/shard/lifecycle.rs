@@ -46,7 +46,7 @@ pub struct mako_raft_pair {
 ///
 /// Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting; MAKO_RAFT_IO if the port or
 /// the data directory cannot be used.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_launch(
     process: *const c_char,
     files: *const *const c_char,
@@ -65,7 +65,7 @@ pub unsafe extern "C" fn mako_raft_shard_launch(
 /// The same without files, and without the variables MAKO_RAFT_*. The replicas that create a shard
 /// must be given the same `members` in the same order; the first one is the preferred leader.
 /// `settings` are keys of the `raft` section, such as "data_dir" or "tls.ca".
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_launch_with(
     process: *const c_char,
     partitions: u32,
@@ -86,7 +86,7 @@ pub unsafe extern "C" fn mako_raft_shard_launch_with(
 
 /// As mako_raft_shard_launch, but it blocks during the search, and returns the errors after it too.
 /// If `process` is mistyped in a named shard, it therefore never returns.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_start(
     process: *const c_char,
     files: *const *const c_char,
@@ -99,7 +99,7 @@ pub unsafe extern "C" fn mako_raft_shard_start(
 }
 
 /// As mako_raft_shard_launch_with, but it blocks as mako_raft_shard_start does.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_start_with(
     process: *const c_char,
     partitions: u32,
@@ -201,7 +201,7 @@ unsafe fn start(
 ///
 /// Errors: MAKO_RAFT_INTERNAL if the replica had stopped itself; MAKO_RAFT_UNFINISHED if a callback
 /// is still running after 10 s; MAKO_RAFT_ORDER inside a callback.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_shutdown(
     shard: *const mako_raft_shard,
 ) -> mako_raft_status {
@@ -214,7 +214,7 @@ pub unsafe extern "C" fn mako_raft_shard_shutdown(
 ///
 /// Inside a callback, it stops the replica and leaves the rest to a background thread. If a callback
 /// does not return within 10 s, the handle is never freed and the destructor is not called.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_free(shard: *mut mako_raft_shard) {
     infallible((), || {
         // SAFETY: null or a live handle.

@@ -27,7 +27,7 @@ use super::{checked, elements, not_null, required, store, timeout};
 /// `*receipt` is a new handle for the outcome; `receipt` may be null.
 /// Errors, after which the log was not accepted: MAKO_RAFT_NOT_LEADER, MAKO_RAFT_QUEUE_FULL,
 /// MAKO_RAFT_SHUT_DOWN, and MAKO_RAFT_INVALID for an unknown partition or a log that is too long.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_submit(
     shard: *const mako_raft_shard,
     partition: u32,
@@ -41,7 +41,7 @@ pub unsafe extern "C" fn mako_raft_shard_submit(
 
 /// The same without waiting: returns MAKO_RAFT_QUEUE_FULL at once if the queue is full or leadership
 /// is being transferred. With `executes_before_submit`, that refusal diverges the database.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_try_submit(
     shard: *const mako_raft_shard,
     partition: u32,
@@ -61,7 +61,7 @@ pub unsafe extern "C" fn mako_raft_shard_try_submit(
 /// It reserves nothing, so watch again if the next attempt is refused too. Make that attempt on one
 /// of your own threads, because a submission inside a callback ignores the limits of the queue.
 /// Errors: MAKO_RAFT_INVALID for an unknown partition.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_watch_queue(
     shard: *const mako_raft_shard,
     partition: u32,
@@ -103,7 +103,7 @@ unsafe fn submit(
 
 /// For a host with `failover` callbacks: as mako_raft_promise. For another host it returns
 /// MAKO_RAFT_INVALID.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_promise(
     shard: *const mako_raft_shard,
     partition: u32,
@@ -114,21 +114,21 @@ pub unsafe extern "C" fn mako_raft_shard_promise(
 }
 
 /// As mako_raft_watermark. It is 0 for null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_watermark(shard: *const mako_raft_shard) -> u64 {
     // SAFETY: null or a live handle.
     reading(0, || unsafe { shard.as_ref() }.map_or(0, |handle| handle.shard.watermark()))
 }
 
 /// As mako_raft_replay_floor. It is 0 for null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_replay_floor(shard: *const mako_raft_shard) -> u64 {
     // SAFETY: null or a live handle.
     reading(0, || unsafe { shard.as_ref() }.map_or(0, |handle| handle.shard.replay_floor()))
 }
 
 /// As mako_raft_get_cluster. It is null for null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_get_cluster(
     shard: *const mako_raft_shard,
 ) -> *mut mako_raft_cluster {
@@ -143,7 +143,7 @@ pub unsafe extern "C" fn mako_raft_shard_get_cluster(
 /// Errors: MAKO_RAFT_UNAVAILABLE after the timeout, if the leader runs an earlier release, or if the
 /// local database is unusable and cannot be reloaded; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
 /// callback.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_read_barrier(
     shard: *const mako_raft_shard,
     timeout_ms: i64,
@@ -161,7 +161,7 @@ pub unsafe extern "C" fn mako_raft_shard_read_barrier(
 /// Starts the same barrier without waiting, also inside a callback. `*receipt` is a new handle for
 /// its result, which includes the errors above. Concurrent barriers share their messages. Freeing the
 /// receipt does not end the barrier, so give it a timeout.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_begin_read_barrier(
     shard: *const mako_raft_shard,
     timeout_ms: i64,
@@ -176,7 +176,7 @@ pub unsafe extern "C" fn mako_raft_shard_begin_read_barrier(
 /// Raft log may be compacted that far. It may be called inside a callback.
 ///
 /// Errors: MAKO_RAFT_INVALID for an unknown partition, or a slot that this replica has not reached.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_set_persisted(
     shard: *const mako_raft_shard,
     partition: u32,
@@ -189,7 +189,7 @@ pub unsafe extern "C" fn mako_raft_shard_set_persisted(
 /// For a host with its own files: a snapshot of all partitions would now have about this size. The
 /// replica leaves space for one, and warns if none would fit. Otherwise it assumes the size of the
 /// last snapshot that it has seen since its start. It never blocks, and ignores 0.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_set_snapshot_bytes(
     shard: *const mako_raft_shard,
     bytes: u64,
@@ -200,7 +200,7 @@ pub unsafe extern "C" fn mako_raft_shard_set_snapshot_bytes(
 
 /// Stops this replica as a failed `try_apply` does. Any thread may call it, also inside a callback.
 /// It never blocks, and does nothing once the replica has ended. `replica_failed` follows.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_fail(
     shard: *const mako_raft_shard,
     reason: *const c_char,

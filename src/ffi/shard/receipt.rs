@@ -110,7 +110,7 @@ impl Wake for ReadyCallback {
 /// if the receipt has been freed. The callback may read and free the receipt.
 ///
 /// Errors: MAKO_RAFT_ORDER if the receipt already has a callback.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_receipt_notify(
     receipt: *const mako_raft_receipt,
     callback: mako_raft_ready_callback,
@@ -144,7 +144,7 @@ pub unsafe extern "C" fn mako_raft_receipt_notify(
 /// Only MAKO_RAFT_LOST makes it safe to submit the log again.
 ///
 /// A read barrier or a watch has slot 0, an empty response, and the errors that its function lists.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_receipt_wait(
     receipt: *const mako_raft_receipt,
     timeout_ms: i64,
@@ -165,7 +165,7 @@ pub unsafe extern "C" fn mako_raft_receipt_wait(
 }
 
 /// Frees a receipt, which does not cancel its log or its callback. Null is ignored.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_receipt_free(receipt: *mut mako_raft_receipt) {
     if !receipt.is_null() {
         // SAFETY: made by `Box::into_raw` in `handle`, and given back once.

@@ -73,7 +73,7 @@ impl From<State> for mako_raft_state {
 ///
 /// Errors: MAKO_RAFT_UNFINISHED after the timeout, or if it would wait inside a callback;
 /// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_state(
     shard: *const mako_raft_shard,
     seen: u64,
@@ -94,7 +94,7 @@ pub unsafe extern "C" fn mako_raft_shard_state(
 /// Stores a new receipt that is ready once the version of the state is not `seen`, which may be at
 /// once. Then read the state with mako_raft_shard_state, and watch its version. The receipt has
 /// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_watch_state(
     shard: *const mako_raft_shard,
     seen: u64,
@@ -105,7 +105,7 @@ pub unsafe extern "C" fn mako_raft_shard_watch_state(
 }
 
 /// Frees a state and its texts. Null is ignored.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_state_free(state: *mut mako_raft_state) {
     if state.is_null() {
         return;
@@ -127,7 +127,7 @@ pub unsafe extern "C" fn mako_raft_state_free(state: *mut mako_raft_state) {
 ///
 /// Errors: MAKO_RAFT_INVALID unless it is at most 512 bytes of UTF-8 without control characters;
 /// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_publish(
     shard: *const mako_raft_shard,
     text: *const c_char,
@@ -137,14 +137,14 @@ pub unsafe extern "C" fn mako_raft_shard_publish(
 }
 
 /// As mako_raft_host_format, for the `format` of an extended host. It does not block, and is 0 for null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_host_format(shard: *const mako_raft_shard) -> u32 {
     // SAFETY: null or a live handle.
     reading(0, || unsafe { shard.as_ref() }.map_or(0, |handle| handle.shard.host_format()))
 }
 
 /// As mako_raft_timestamp_limit. It is 0 for null.
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_timestamp_limit(shard: *const mako_raft_shard) -> u64 {
     // SAFETY: null or a live handle.
     let limit = || unsafe { shard.as_ref() }?.shard.timestamp_limit();

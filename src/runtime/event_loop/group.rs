@@ -146,10 +146,10 @@ impl Group {
     /// Updates what other threads can read without a request, and looks at the host on each tick.
     pub(super) fn publish(&mut self, has_ticked: bool) {
         // The first callback may already ask.
-        if has_ticked || self.around.state.has_complete_database().is_none() {
-            if let Some(is_complete) = self.replica.has_all_logs() {
-                self.around.state.set_database(is_complete);
-            }
+        if (has_ticked || self.around.state.has_complete_database().is_none())
+            && let Some(is_complete) = self.replica.has_all_logs()
+        {
+            self.around.state.set_database(is_complete);
         }
         if has_ticked {
             if self.around.state.end_hang() && self.around.published.is_some() {

@@ -136,10 +136,10 @@ impl Groups {
         let Some(group) = self.find(id).filter(|group| group.has_member(from)) else {
             return Err(format!("a message for {id}, which we do not share"));
         };
-        if message.answers_a_heartbeat() {
-            if let Some(link) = network.transport().link_status(from) {
-                group.replica_mut().set_link(from, link);
-            }
+        if message.answers_a_heartbeat()
+            && let Some(link) = network.transport().link_status(from)
+        {
+            group.replica_mut().set_link(from, link);
         }
         group.replica_mut().receive(from, message);
         Ok(())

@@ -372,10 +372,10 @@ impl Intake {
         if let Some(refusal) = queue.refusal(closings) {
             return Err(refusal.into());
         }
-        if let Some(Gate::NoOps { leader }) = queue.gate {
-            if !payload::is_no_op(log) {
-                return Err(Refusal::NotLeader(leader).into());
-            }
+        if let Some(Gate::NoOps { leader }) = queue.gate
+            && !payload::is_no_op(log)
+        {
+            return Err(Refusal::NotLeader(leader).into());
         }
         // A callback would wait for itself.
         if self.may_pass(&queue, cost) || in_callback() {
@@ -735,10 +735,10 @@ impl Submission<'_> {
 
     pub fn poll(&mut self, waker: &Waker) -> Poll<Result<u64, Refusal>> {
         let Self { intake, log, attempt, place, is_accepted } = self;
-        if place.is_none() {
-            if let Some(result) = intake.enqueue(log, attempt, Wait::Return(None)) {
-                return Poll::Ready(result);
-            }
+        if place.is_none()
+            && let Some(result) = intake.enqueue(log, attempt, Wait::Return(None))
+        {
+            return Poll::Ready(result);
         }
         let place = place.get_or_insert_with(|| {
             intake.add_waiter(&mut locked(&intake.queue), intake.cost(log.len()), attempt)

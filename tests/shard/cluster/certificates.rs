@@ -71,7 +71,7 @@ impl Authority {
     }
 
     #[allow(deprecated, reason = "the library uses ring too")]
-    fn connect(&self, address: &str, name: &str, peer: Peer) -> impl Read + Write {
+    fn connect(&self, address: &str, name: &str, peer: Peer) -> impl Read + Write + use<> {
         let mut roots = RootCertStore::empty();
         roots.add(self.0.der().clone()).unwrap();
         let config =

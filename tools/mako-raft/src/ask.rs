@@ -188,7 +188,7 @@ pub fn fetch(socket: &Socket, path: &str) -> Result<Bytes, String> {
 }
 
 /// The same for data of any length, which the caller must know.
-pub fn download(socket: &Socket, path: &str) -> Result<impl Read, String> {
+pub fn download(socket: &Socket, path: &str) -> Result<impl Read + use<>, String> {
     let (peer, mut head) = (Peer::at(socket, ANSWER), Vec::new());
     let stream = send(socket, &peer.request("POST", path), ANSWER).and_then(|stream| {
         let mut stream = BufReader::new(stream).take(HEAD_BYTES_MAX);

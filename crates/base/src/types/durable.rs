@@ -54,12 +54,11 @@ pub fn level_after(entry: &Entry) -> Level {
     if entry.entry_type != EntryType::EntryNormal {
         return Level(0);
     }
-    if entry.data.len() == HEADER_BYTES + Control::encode_level(Level(0)).len() {
-        if let Ok(Payload::Control(body)) = Payload::parse(&entry.data) {
-            if let Ok(Control::Level(level)) = Control::decode(&body) {
-                return level;
-            }
-        }
+    if entry.data.len() == HEADER_BYTES + Control::encode_level(Level(0)).len()
+        && let Ok(Payload::Control(body)) = Payload::parse(&entry.data)
+        && let Ok(Control::Level(level)) = Control::decode(&body)
+    {
+        return level;
     }
     implied_level(&entry.data)
 }

@@ -176,21 +176,21 @@ fn of_own_host(host: &str, port: u16, machine: &Machine<'_>) -> Result<Choice, T
         return everywhere(NoticeLevel::Warning, why);
     }
     let is_name = literal(host).is_none();
-    if own.iter().all(is_loopback) {
-        if let Some(peer) = (machine.peer_elsewhere)() {
-            if is_name && !is_localhost(host) {
-                let why = format!(
-                    "\"{host}\" is {} on this machine, which {peer} cannot reach",
-                    listed(&own)
-                );
-                return everywhere(NoticeLevel::Info, why);
-            }
-            let text = format!(
-                "this process's host is \"{host}\", which is reachable only from this machine, but {peer} is not on this \
-                 machine; configure a reachable address or name in the files of all processes"
+    if own.iter().all(is_loopback)
+        && let Some(peer) = (machine.peer_elsewhere)()
+    {
+        if is_name && !is_localhost(host) {
+            let why = format!(
+                "\"{host}\" is {} on this machine, which {peer} cannot reach",
+                listed(&own)
             );
-            return Ok(Choice { addresses: own, line: Some((NoticeLevel::Warning, text)) });
+            return everywhere(NoticeLevel::Info, why);
         }
+        let text = format!(
+            "this process's host is \"{host}\", which is reachable only from this machine, but {peer} is not on this \
+             machine; configure a reachable address or name in the files of all processes"
+        );
+        return Ok(Choice { addresses: own, line: Some((NoticeLevel::Warning, text)) });
     }
     let what = if own.len() == 1 { "an address" } else { "addresses" };
     let line = is_name.then(|| {

@@ -110,11 +110,11 @@ fn trusted(mut found: Vec<(Option<u32>, PathBuf)>, user: u32) -> Result<Vec<Path
     found.retain(|(owner, _)| user == 0 || !is_foreign(owner));
     found.sort_by_key(|(owner, _)| *owner != Some(user));
     let mut foreign = found.iter().filter(|(owner, _)| is_foreign(owner));
-    if let Some((owner, first)) = foreign.next() {
-        if let Some((_, second)) = foreign.find(|(other, _)| other != owner) {
-            let (first, second) = (first.display(), second.display());
-            return Err(format!("{first} and {second} belong to different users"));
-        }
+    if let Some((owner, first)) = foreign.next()
+        && let Some((_, second)) = foreign.find(|(other, _)| other != owner)
+    {
+        let (first, second) = (first.display(), second.display());
+        return Err(format!("{first} and {second} belong to different users"));
     }
     Ok(found.into_iter().map(|(_, path)| path).collect())
 }

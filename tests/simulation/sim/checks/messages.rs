@@ -103,10 +103,10 @@ fn note_departure(life: &mut Process, message: &PeerMessage, now_us: u64) {
     seen.has_backed_bootstrap |= matches!(message, Prepare(_) | Promise(..) | Accepted(_));
     seen.has_proposed_lineage |= matches!(message, Accept(..));
     seen.has_accepted_lineage |= matches!(message, Accepted(_));
-    if let PeerMessage::Raft(lineage, it) = message {
-        if it.get_msg_type() == MessageType::MsgTimeoutNow {
-            seen.last_transfer = Some((*lineage, it.term));
-        }
+    if let PeerMessage::Raft(lineage, it) = message
+        && it.get_msg_type() == MessageType::MsgTimeoutNow
+    {
+        seen.last_transfer = Some((*lineage, it.term));
     }
     life.holdings.says(message, now_us);
 }

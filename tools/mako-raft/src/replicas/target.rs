@@ -79,11 +79,10 @@ impl Target {
     /// The first replica that meets a requirement. These are in the order of preference.
     pub fn first(shard: &Replicas, requirements: &[Requirement]) -> Result<Self, Unfinished> {
         // The usual command on a replica's machine needs no network.
-        if operator::name().is_none() {
-            if let Ok(contact) = search(std::slice::from_ref(shard), requirements[0], BRIEF_TIMEOUT)
-            {
-                return Ok(Self::new(contact));
-            }
+        if operator::name().is_none()
+            && let Ok(contact) = search(std::slice::from_ref(shard), requirements[0], BRIEF_TIMEOUT)
+        {
+            return Ok(Self::new(contact));
         }
         // The files may also list a process that waits to be added, or is of another lineage.
         let mut tables = vec![members_with(shard, None)?, shard.clone(), shard.as_written()];

@@ -71,7 +71,7 @@ impl Timestamps {
 
     /// A partition that keeps the watermark below the others, if they differ.
     pub fn slowest(&self) -> Option<PartitionId> {
-        let (&slowest, _) = self.newest.iter().min_by_key(|(_, &newest)| newest)?;
+        let (&slowest, _) = self.newest.iter().min_by_key(|&(_, &newest)| newest)?;
         self.newest.values().any(|&newest| newest > self.watermark).then_some(slowest)
     }
 

@@ -94,7 +94,7 @@ fn messages_round_trip_and_mutations_never_panic() {
         assert_eq!(decode(&bytes), Ok(message));
         for _ in 0..2_000 {
             let mut mutated = bytes.to_vec();
-            mutated[random.gen_range(0..bytes.len())] = random.gen();
+            mutated[random.gen_range(0..bytes.len())] = random.r#gen();
             if let Ok(MemberMessage::Table(_, table)) = decode(&mutated) {
                 let _ = add("p9", 9).apply(&table);
             }

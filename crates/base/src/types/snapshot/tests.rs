@@ -15,15 +15,15 @@ use super::*;
 const GROUP: GroupId = GroupId(3);
 
 fn index(random: &mut SmallRng) -> LogIndex {
-    LogIndex(random.gen::<u64>() >> random.gen_range(1..64))
+    LogIndex(random.r#gen::<u64>() >> random.gen_range(1..64))
 }
 
 fn id(random: &mut SmallRng) -> SnapshotId {
-    SnapshotId { index: index(random), digest: random.gen() }
+    SnapshotId { index: index(random), digest: random.r#gen() }
 }
 
 fn maybe<T>(random: &mut SmallRng, value: impl FnOnce(&mut SmallRng) -> T) -> Option<T> {
-    random.gen::<bool>().then(|| value(random))
+    random.r#gen::<bool>().then(|| value(random))
 }
 
 fn list<T>(random: &mut SmallRng, item: impl Fn(&mut SmallRng, u32) -> T) -> Vec<T> {
@@ -39,27 +39,27 @@ fn advert(random: &mut SmallRng) -> Advert {
     Advert {
         database: DatabaseState::ALL[random.gen_range(0..DatabaseState::ALL.len())],
         ability: ability(random),
-        saving: maybe(random, |r| SaveProgress { index: maybe(r, index), bytes: r.gen() }),
-        last_save_ms: random.gen(),
+        saving: maybe(random, |r| SaveProgress { index: maybe(r, index), bytes: r.r#gen() }),
+        last_save_ms: random.r#gen(),
         snapshot: maybe(random, id),
         entries_after: index(random),
-        need: maybe(random, |r| Need { index: index(r), is_urgent: r.gen() }),
+        need: maybe(random, |r| Need { index: index(r), is_urgent: r.r#gen() }),
         pin: maybe(random, index),
-        backlog_after: random.gen::<Option<u32>>().map(|index| LogIndex(index.into())),
+        backlog_after: random.r#gen::<Option<u32>>().map(|index| LogIndex(index.into())),
         adopted: maybe(random, index),
-        candidate: maybe(random, |r| super::Candidate { id: id(r), is_own: r.gen() }),
-        is_snapshot_speculative: random.gen(),
+        candidate: maybe(random, |r| super::Candidate { id: id(r), is_own: r.r#gen() }),
+        is_snapshot_speculative: random.r#gen(),
         snapshot_confirmed: maybe(random, index),
-        is_in_doubt: random.gen(),
-        has_failed_save: random.gen(),
+        is_in_doubt: random.r#gen(),
+        has_failed_save: random.r#gen(),
         leeway: maybe(random, |r| super::Leeway {
-            ms: r.gen(),
-            fetch: maybe(r, |r| super::DraftProgress { bytes: r.gen(), total_bytes: r.gen() }),
+            ms: r.r#gen(),
+            fetch: maybe(r, |r| super::DraftProgress { bytes: r.r#gen(), total_bytes: r.r#gen() }),
         }),
         replay: maybe(random, |r| ReplayAdvert {
             mark: index(r),
             shortcut: maybe(r, index),
-            is_about_to_load: r.gen(),
+            is_about_to_load: r.r#gen(),
         })
         .unwrap_or_default(),
     }
@@ -68,32 +68,34 @@ fn advert(random: &mut SmallRng) -> Advert {
 fn manifest(random: &mut SmallRng) -> Manifest {
     let parts = list(random, |r, nth| Part {
         partition: PartitionId(nth),
-        length: r.gen(),
-        checksum: r.gen(),
+        length: r.r#gen(),
+        checksum: r.r#gen(),
     });
-    Manifest { lineage: random.gen(), start: sample(index(random).0.max(1), 2), parts }
+    Manifest { lineage: random.r#gen(), start: sample(index(random).0.max(1), 2), parts }
 }
 
 fn entry(random: &mut SmallRng, nth: u32) -> Entry {
-    let data = vec![random.gen(); [0, 5, 40, SHARE_BYTES][random.gen_range(0..4)]].into();
+    let data = vec![random.r#gen(); [0, 5, 40, SHARE_BYTES][random.gen_range(0..4)]].into();
     Entry { index: 7 + u64::from(nth), term: 2, data, ..Entry::default() }
 }
 
 fn message(random: &mut SmallRng) -> PeerMessage {
-    let offset = |random: &mut SmallRng, nth| (PartitionId(nth), random.gen());
+    let offset = |random: &mut SmallRng, nth| (PartitionId(nth), random.r#gen());
     let message = match random.gen_range(0..8) {
         0 => SnapshotMessage::Advert(advert(random)),
         1 => SnapshotMessage::Save(index(random), ability(random)),
-        2 => SnapshotMessage::Fetch(random.gen(), id(random), list(random, offset)),
-        3 => SnapshotMessage::Manifest(random.gen(), manifest(random)),
+        2 => SnapshotMessage::Fetch(random.r#gen(), id(random), list(random, offset)),
+        3 => SnapshotMessage::Manifest(random.r#gen(), manifest(random)),
         4 => SnapshotMessage::FetchEntries(index(random)),
-        5 => SnapshotMessage::Withdraw(random.gen()),
-        6 => {
-            SnapshotMessage::Withdrawn(random.gen(), crate::ids::Term(random.gen()), index(random))
-        }
-        _ => return PeerMessage::Entries(random.gen(), list(random, entry)),
+        5 => SnapshotMessage::Withdraw(random.r#gen()),
+        6 => SnapshotMessage::Withdrawn(
+            random.r#gen(),
+            crate::ids::Term(random.r#gen()),
+            index(random),
+        ),
+        _ => return PeerMessage::Entries(random.r#gen(), list(random, entry)),
     };
-    PeerMessage::Snapshot(random.gen(), Box::new(message))
+    PeerMessage::Snapshot(random.r#gen(), Box::new(message))
 }
 
 fn mutate(random: &mut SmallRng, bytes: &[u8]) -> Bytes {
@@ -101,7 +103,7 @@ fn mutate(random: &mut SmallRng, bytes: &[u8]) -> Bytes {
     match random.gen_range(0..4) {
         0 => bytes[at] ^= 1 << random.gen_range(0..8),
         1 => bytes[at..].iter_mut().take(8).for_each(|byte| *byte = !*byte),
-        2 => bytes.insert(at, random.gen()),
+        2 => bytes.insert(at, random.r#gen()),
         _ => drop(bytes.drain(at..=at)),
     }
     bytes.into()

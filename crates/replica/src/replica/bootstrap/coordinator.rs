@@ -253,8 +253,8 @@ impl Bootstrap {
         if !is_due || !unformed.contains_key(&view.config.me) {
             return Progress::default();
         }
-        let lineage_id = rng.gen();
-        (self.round_began, self.round_ms) = (view.now, ROUND_MS + rng.gen::<u64>() % ROUND_MS);
+        let lineage_id = rng.r#gen();
+        (self.round_began, self.round_ms) = (view.now, ROUND_MS + rng.r#gen::<u64>() % ROUND_MS);
         let progress = self.paxos.propose(&unformed, lineage_id);
         self.needs_all |= progress.waits_for_all;
         progress

@@ -148,11 +148,11 @@ impl Forming {
         unformed: &Unformed,
     ) -> Progress {
         let mut progress = Progress::default();
-        if let Some((mine, Step::Preparing { promises, .. })) = &mut self.proposal {
-            if *mine == ballot && unformed.contains_key(&from) {
-                promises.insert(from, accepted);
-                self.try_accept(unformed, &mut progress);
-            }
+        if let Some((mine, Step::Preparing { promises, .. })) = &mut self.proposal
+            && *mine == ballot && unformed.contains_key(&from)
+        {
+            promises.insert(from, accepted);
+            self.try_accept(unformed, &mut progress);
         }
         progress
     }
@@ -160,11 +160,11 @@ impl Forming {
     /// Proposer: an acceptance.
     pub fn on_accepted(&mut self, from: ProcessId, ballot: Ballot) -> Progress {
         let mut progress = Progress::default();
-        if let Some((mine, Step::Accepting { accepted, .. })) = &mut self.proposal {
-            if *mine == ballot {
-                accepted.insert(from);
-                self.try_decide(&mut progress);
-            }
+        if let Some((mine, Step::Accepting { accepted, .. })) = &mut self.proposal
+            && *mine == ballot
+        {
+            accepted.insert(from);
+            self.try_decide(&mut progress);
         }
         progress
     }

@@ -187,11 +187,12 @@ impl Participant {
         });
         self.check_database(view);
         let is_wanted = self.is_hashing();
-        if let Some(callbacks) = &mut self.callbacks {
-            if !is_wanted && callbacks.cancelled_at.is_none() {
-                callbacks.cancelled_at = Some(view.now);
-                out.push(Action::Task(DigestTask::Cancel(callbacks.job)));
-            }
+        if let Some(callbacks) = &mut self.callbacks
+            && !is_wanted
+            && callbacks.cancelled_at.is_none()
+        {
+            callbacks.cancelled_at = Some(view.now);
+            out.push(Action::Task(DigestTask::Cancel(callbacks.job)));
         }
         self.answer(view, out);
     }

@@ -134,17 +134,18 @@ impl SubmissionGate {
         if is_outdated {
             self.set_gate(Gate::Closed { leader: self.leader() }, events);
         }
-        if let RaftView::Leading { since } = self.view {
-            if !self.announced && is_ready {
-                self.announced = true;
-                self.keeps_early_logs = false;
-                self.seek_until = None;
-                self.queues_transactions = false;
-                let has_led = std::mem::replace(&mut self.has_led, true);
-                events.push(Event::Leadership(Leadership::Gained {
-                    first: since == LogIndex(1) && !has_led,
-                }));
-            }
+        if let RaftView::Leading { since } = self.view
+            && !self.announced
+            && is_ready
+        {
+            self.announced = true;
+            self.keeps_early_logs = false;
+            self.seek_until = None;
+            self.queues_transactions = false;
+            let has_led = std::mem::replace(&mut self.has_led, true);
+            events.push(Event::Leadership(Leadership::Gained {
+                first: since == LogIndex(1) && !has_led,
+            }));
         }
         if self
             .other_since

@@ -31,11 +31,11 @@ impl Stalls {
         self.forgotten_at.retain(|_, at| now < *at);
         let stall_ms =
             |since| Some(now.millis_since(since)).filter(|&ms| ms >= timeout_ms / STALL_DIVISOR);
-        if let Some(((member, _), since)) = self.current.take_if(|(it, _)| Some(*it) != holder) {
-            if let Some(ms) = stall_ms(since) {
-                let total_ms = (self.remembered_ms(member, now) + ms).min(timeout_ms);
-                self.forgotten_at.insert(member, now.plus_millis(total_ms * MEMORY_FACTOR));
-            }
+        if let Some(((member, _), since)) = self.current.take_if(|(it, _)| Some(*it) != holder)
+            && let Some(ms) = stall_ms(since)
+        {
+            let total_ms = (self.remembered_ms(member, now) + ms).min(timeout_ms);
+            self.forgotten_at.insert(member, now.plus_millis(total_ms * MEMORY_FACTOR));
         }
         let Some(holder) = holder else { return false };
         let &mut ((member, _), since) = self.current.get_or_insert((holder, now));

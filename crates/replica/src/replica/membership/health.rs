@@ -47,8 +47,7 @@ pub fn leader_view(leader: &Leader, own: Own, assessment: &Assessment) -> Leader
 pub fn member_of(node: &Node, process: ProcessId) -> Option<MemberId> {
     let conf = node.log().conf_state();
     let ids = [&conf.learners[..], &conf.voters].concat();
-    let member = node.members().of_process(&ids, process, None).next();
-    member
+    node.members().of_process(&ids, process, None).next()
 }
 
 fn member_health(leader: &Leader, assessment: &Assessment, process: ProcessId) -> MemberHealth {

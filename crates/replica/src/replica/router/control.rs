@@ -26,10 +26,11 @@ impl Replica {
     /// The same for an entry that is asked for on every tick until it has been applied.
     pub(super) fn propose_once(&mut self, control: Control) {
         let is_new = self.leading.as_ref().is_some_and(|it| !it.has_proposed(&control));
-        if is_new && self.propose_controls(std::slice::from_ref(&control)).is_some() {
-            if let Some(leading) = &mut self.leading {
-                leading.proposed(control);
-            }
+        if is_new
+            && self.propose_controls(std::slice::from_ref(&control)).is_some()
+            && let Some(leading) = &mut self.leading
+        {
+            leading.proposed(control);
         }
     }
 

@@ -39,10 +39,10 @@ impl Replica {
             return self.refuse_message(from, why);
         }
         self.contacts.record(from, introduction.clone(), self.now());
-        if let Some((table, (lineage, _))) = table.zip(standing.seat()) {
-            if self.peers.get(from).is_some() {
-                self.take_peers_table(from, Some(lineage), &table);
-            }
+        if let Some((table, (lineage, _))) = table.zip(standing.seat())
+            && self.peers.get(from).is_some()
+        {
+            self.take_peers_table(from, Some(lineage), &table);
         }
         self.compare_lineages(from, &standing);
         self.on_introduced_history(from, &introduction);

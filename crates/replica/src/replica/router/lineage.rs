@@ -321,7 +321,7 @@ impl Replica {
     /// The reason why this replica may not.
     pub fn restore_alone(&mut self) -> Result<(), String> {
         self.could_restore_alone()?;
-        let (lineage_id, applied) = (self.rng.gen(), self.dispatcher.head().applied());
+        let (lineage_id, applied) = (self.rng.r#gen(), self.dispatcher.head().applied());
         let old = self.phase.take_node().ok_or("this replica is not a member")?;
         // The old node is gone, so there is nothing to go back to.
         let (node, write) = nodes::force_new_cluster(*old, lineage_id, applied, &self.config)

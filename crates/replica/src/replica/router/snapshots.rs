@@ -349,13 +349,13 @@ impl Replica {
             return;
         }
         self.count_snapshot_step(from, &message, windows::Direction::Received);
-        if let PeerMessage::Snapshot(_, body) = &mut message {
-            if let SnapshotMessage::Advert(advert) = &mut **body {
-                self.note_advert(from);
-                // An adoption gives way to a peer that can save, and this one never will.
-                if self.policy().adoption.is_some() && self.awaits_log_start(from) {
-                    advert.ability = SaveAbility::Unable;
-                }
+        if let PeerMessage::Snapshot(_, body) = &mut message
+            && let SnapshotMessage::Advert(advert) = &mut **body
+        {
+            self.note_advert(from);
+            // An adoption gives way to a peer that can save, and this one never will.
+            if self.policy().adoption.is_some() && self.awaits_log_start(from) {
+                advert.ability = SaveAbility::Unable;
             }
         }
         self.with_snapshots(|snapshots, host, view| match message {

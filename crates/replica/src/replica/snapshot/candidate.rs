@@ -99,10 +99,10 @@ impl CandidateHold {
 
     /// A leader has answered the withdrawal with this number.
     pub fn confirmed(&mut self, number: u64, log_end: (Term, LogIndex)) {
-        if let Some((_, Stage::Withdrawn(withdrawal))) = &mut self.stage {
-            if withdrawal.number == number {
-                withdrawal.log_end.get_or_insert(log_end);
-            }
+        if let Some((_, Stage::Withdrawn(withdrawal))) = &mut self.stage
+            && withdrawal.number == number
+        {
+            withdrawal.log_end.get_or_insert(log_end);
         }
     }
 }

@@ -340,10 +340,10 @@ impl Machine {
     fn on_answer(&self, answer: Greeting, dial: Dial, env: &impl Environment) -> Action {
         let identity = env.policy().identity;
         let is_same_shard = compare_files(&answer, identity).is_some();
-        if let Purpose::Link { .. } | Purpose::Inquiry = dial.purpose {
-            if let Some(refusal) = self.check_names(answer, env) {
-                return refusal;
-            }
+        if let Purpose::Link { .. } | Purpose::Inquiry = dial.purpose
+            && let Some(refusal) = self.check_names(answer, env)
+        {
+            return refusal;
         }
         match (dial.purpose, answer.refusal) {
             (Purpose::Link { .. }, Some(Refusal::Fingerprint))

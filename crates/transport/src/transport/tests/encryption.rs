@@ -77,7 +77,11 @@ fn beside<T: Send>(nodes: &mut [&mut Node], client: impl FnOnce() -> T + Send) -
 }
 
 /// A client that does not check its own certificate, as a replica would at startup.
-fn client(socket: TcpStream, ca: &Authority, own: Option<&Issued>) -> impl Read + Write + Send {
+fn client(
+    socket: TcpStream,
+    ca: &Authority,
+    own: Option<&Issued>,
+) -> impl Read + Write + Send + use<> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(ca.pem().as_bytes()).unwrap()).unwrap();
     let builder = ClientConfig::builder_with_provider(pki::provider());
