@@ -32,6 +32,7 @@ mod transfer;
 
 use std::io::{self, Write};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Parser;
 
@@ -131,7 +132,14 @@ fn main() -> ExitCode {
         Command::Generate(wish) => generate::run(&wish),
     };
     match done {
-        Ok(text) => print(&text),
+        Ok(text) => {
+            print(&text);
+            if IS_OUTPUT_LOST.load(Ordering::Relaxed) {
+                ExitCode::FAILURE
+            } else {
+                ExitCode::SUCCESS
+            }
+        }
         Err(problem) => {
             let hint = if problem.status() == 2 { "; see mako-raft --help" } else { "" };
             complain(&format!("{}{hint}", problem.text()));
@@ -145,14 +153,19 @@ fn complain(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }
 
-/// Who reads no further, as `head` does, has what it wants.
-fn print(text: &str) -> ExitCode {
+/// Whether a write to standard output has failed, so that the command must not report success.
+static IS_OUTPUT_LOST: AtomicBool = AtomicBool::new(false);
+
+/// Returns whether the text was written. A closed pipe does not fail the command, because a reader
+/// such as `head` has what it wants.
+fn print(text: &str) -> bool {
     let mut out = io::stdout().lock();
-    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            complain(&format!("cannot write the output: {error}"));
-            ExitCode::FAILURE
-        }
-        _ => ExitCode::SUCCESS,
+    let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    if let Err(error) = &written
+        && error.kind() != io::ErrorKind::BrokenPipe
+        && !IS_OUTPUT_LOST.swap(true, Ordering::Relaxed)
+    {
+        complain(&format!("cannot write the output: {error}"));
     }
+    written.is_ok()
 }

@@ -1,12 +1,13 @@
 //! A shard as its operator sees it with `mako-raft`, from the first look to the last survivor.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::mpsc;
 
-use crate::replicas::{self, first_segment, said, tool, Shard, PROCESSES};
+use crate::replicas::{self, first_segment, outcome, said, tool, Shard, PROCESSES};
 
 #[test]
 fn an_operator_sees_the_shard_moves_its_leader_and_rescues_its_last_survivor() {
@@ -251,4 +252,14 @@ fn a_raft_section_in_a_cluster_file_is_named_with_its_line() {
     shard.expect(2, &["status", "-f", &file], complaint);
     // Replicas have always started with such a file.
     shard.once(0, &["config", "check"], &[complaint]);
+}
+
+#[test]
+fn output_that_cannot_be_written_fails_the_command() {
+    let shard = Shard::new();
+    for words in [&["status", "--watch", "--json"][..], &["config", "check"]] {
+        let mut command = shard.tool(words);
+        command.args(["-f", &shard.file()]).stdout(File::create("/dev/full").unwrap());
+        outcome(&mut command, 1, &["cannot write the output: No space left"]).unwrap();
+    }
 }

@@ -4,7 +4,6 @@
 mod cluster;
 mod render;
 
-use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use mako_raft::config::topology::Process;
@@ -136,8 +135,7 @@ fn repeat(
         if arguments.watch {
             // Home, and clear what was there.
             let clear = if arguments.json { "" } else { "\x1b[H\x1b[J" };
-            let mut out = std::io::stdout().lock();
-            if write!(out, "{clear}{text}").and_then(|()| out.flush()).is_err() {
+            if !crate::print(&format!("{clear}{text}")) {
                 return Ok(String::new());
             }
             std::thread::sleep(WATCH_INTERVAL);
