@@ -178,34 +178,12 @@
 // TPC-C's stock-level.
 #define MAKO_RAFT_NC_STOCK_LEVEL 6
 
-// Whether this process's database has received all logs. New values may be added at the end.
-enum mako_raft_database_state
-#ifdef __cplusplus
-  : int32_t
-#endif // __cplusplus
- {
-    // Not known yet: before mako_raft_setup2, and until this process has made contact with its
-    // shard.
-    MAKO_RAFT_DATABASE_UNKNOWN = -1,
-    // The database lacks logs. This process votes and stores the Raft log as a witness, but its
-    // callbacks receive no more logs and it does not lead until the host has loaded a snapshot
-    // (mako_raft_register_database). This value is also returned if the shard has continued
-    // without this process: its status is then `removed`, `replaced`, `superseded` or `halted`.
-    MAKO_RAFT_DATABASE_MISSING = 0,
-    // The callbacks receive every log, starting with the first. They may not have received the
-    // latest ones yet.
-    MAKO_RAFT_DATABASE_COMPLETE = 1,
-};
-#ifndef __cplusplus
-typedef int32_t mako_raft_database_state;
-#endif // __cplusplus
-
 // What a fallible function returns. The text that goes with a code other than `MAKO_RAFT_OK` is
 // mako_raft_last_error(). New codes may be added at the end.
 enum mako_raft_status
-#ifdef __cplusplus
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
   : int32_t
-#endif // __cplusplus
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
     // Done.
     MAKO_RAFT_OK = 0,
@@ -239,7 +217,37 @@ enum mako_raft_status
     MAKO_RAFT_OUTCOME_UNKNOWN = 11,
 };
 #ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum mako_raft_status mako_raft_status;
+#else
 typedef int32_t mako_raft_status;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+// Whether this process's database has received all logs. New values may be added at the end.
+enum mako_raft_database_state
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    // Not known yet: before mako_raft_setup2, and until this process has made contact with its
+    // shard.
+    MAKO_RAFT_DATABASE_UNKNOWN = -1,
+    // The database lacks logs. This process votes and stores the Raft log as a witness, but its
+    // callbacks receive no more logs and it does not lead until the host has loaded a snapshot
+    // (mako_raft_register_database). This value is also returned if the shard has continued
+    // without this process: its status is then `removed`, `replaced`, `superseded` or `halted`.
+    MAKO_RAFT_DATABASE_MISSING = 0,
+    // The callbacks receive every log, starting with the first. They may not have received the
+    // latest ones yet.
+    MAKO_RAFT_DATABASE_COMPLETE = 1,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum mako_raft_database_state mako_raft_database_state;
+#else
+typedef int32_t mako_raft_database_state;
+#endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
 // A connection for the host's calls, between the leaders of two shards in one cluster epoch
