@@ -61,11 +61,11 @@ fn the_documented_simulator_commands_run() {
     assert!(!quick.is_empty());
     let folder = tempfile::tempdir().unwrap();
     // The script would build it again if the tests use another profile or fewer packages.
-    let folders = std::env::current_exe().unwrap();
-    let built = folders.ancestors().nth(2).unwrap().join("simulate");
+    let this = std::env::current_exe().unwrap();
+    let built = this.ancestors().map(|folder| folder.join("simulate")).find(|it| it.is_file());
     for line in quick {
         let mut line = line.replace("story.txt", folder.path().join("story.txt").to_str().unwrap());
-        if built.exists() {
+        if let Some(built) = &built {
             line = line.replace("scripts/simulate.sh", built.to_str().unwrap());
         }
         let mut shell = std::process::Command::new("bash");
