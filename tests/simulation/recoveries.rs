@@ -140,6 +140,38 @@ fn an_empty_replica_does_not_end_an_adoption() {
     }
 }
 
+/// The adopter's host does not lead meanwhile, so the shard must not wait for the adoption's timeout.
+#[test]
+fn an_adoption_fails_at_once_when_the_other_logs_start_after_its_snapshot() {
+    let mut plan = Plan { spill_bytes: 0, ..plan() };
+    (plan.timing.absent_ms, plan.limits.log_memory_bytes) = (1_000, 16 << 10);
+    let mut world = serving(plan, 5);
+    let replace_followers = |world: &mut World| {
+        for machine in [1, 2] {
+            restart(world, machine);
+            step_until(world, 5_000, |it| status(it, machine).is_witness);
+            world.run_ms(1_000).unwrap();
+        }
+    };
+    world.machines[1..].iter_mut().for_each(|it| it.defects.saves_fail = true);
+    replace_followers(&mut world);
+    world.machines[0].defects.saves_hang = true;
+    assert!(operator::adopt(&mut world, 0), "{}", world.summary());
+    replace_followers(&mut world);
+    world.machines[0].defects.saves_hang = false;
+    world.run_ms(1_000).unwrap();
+    let request = status(&world, 0).snapshot.request;
+    assert!(
+        matches!(&request, RequestState::Failed(it) if it.contains("compacted")),
+        "{request:?}"
+    );
+
+    assert!(operator::adopt(&mut world, 0), "{}", world.summary());
+    step_until(&mut world, 10_000, |it| {
+        it.all_running().all(|life| has_complete_database(it, life))
+    });
+}
+
 /// A log start names only the present members, so this leader has never heard of the one that returns.
 #[test]
 fn a_replaced_process_is_admitted_again_by_a_leader_that_was_rebuilt_since() -> Checked {

@@ -227,6 +227,7 @@ impl Replica {
                 .candidate()
                 .map(|_| self.earlier_releases(leader))
                 .unwrap_or_default(),
+            is_candidate_too_old: policy.catalog.candidate().is_some_and(|id| self.is_too_old(id)),
             peers: self.peers.all().count(),
             last_index: node.map_or(LogIndex(0), |node| node.last_index()),
             is_transferring: self.transfer.is_active(),
@@ -488,6 +489,16 @@ impl Replica {
         if let Some(member) = self.peers.get(from).and_then(|it| it.member_in(node.lineage().id)) {
             leading.advert_received(from, node.matched(member));
         }
+    }
+
+    /// Whether the voters that could still support the adoption of `id` are no majority.
+    fn is_too_old(&self, id: SnapshotId) -> bool {
+        let Some(node) = self.node() else { return false };
+        let past: Vec<u64> = (self.policy().sources.past_candidate(id))
+            .filter_map(|process| Some(self.view().member_of(process, node.lineage().id)?.get()))
+            .collect();
+        let voters = &node.log().conf_state().voters;
+        voters.iter().filter(|id| !past.contains(id)).count() < majority_of(voters.len())
     }
 
     fn propose_adoption(&mut self, id: SnapshotId, holders: &[ProcessId]) {

@@ -176,6 +176,10 @@ impl Adoption {
                     "its snapshot is damaged, or another database was adopted first",
                 );
             }
+            // After a difference the snapshot is valid, so a peer may still fetch those entries.
+            Stage::Publishing(_) if view.is_candidate_too_old && !self.resolves_difference => {
+                return Step::Fail("the other voters' Raft logs are compacted past its snapshot");
+            }
             Stage::Publishing(_) if view.ms_since(self.since) >= PUBLISH_MS => {
                 return Step::Fail(if view.is_leader() || !self.resolves_difference {
                     "no majority of the voters has stored its snapshot"

@@ -42,6 +42,8 @@ pub struct View {
     pub peers: usize,
     /// Known only while a candidate is stored.
     pub earlier_releases: EarlierReleases,
+    /// So many voters lack the entries after the stored candidate that the others are no majority.
+    pub is_candidate_too_old: bool,
     /// A leadership transfer is in progress.
     pub is_transferring: bool,
     /// The replica is shutting down, or is not a member of the current shard.

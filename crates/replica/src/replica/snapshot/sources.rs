@@ -230,6 +230,13 @@ impl Sources {
         self.all().any(|(_, advert)| holds(advert))
     }
 
+    /// The peers that cannot support the adoption of `id`, because they lack the entries after it.
+    /// There are none once a peer has applied that adoption.
+    pub fn past_candidate(&self, id: SnapshotId) -> impl Iterator<Item = ProcessId> {
+        let is_open = !self.any(|advert| advert.snapshot == Some(id));
+        self.all().filter(move |(_, its)| is_open && its.entries_after > id.index).map(|it| it.0)
+    }
+
     /// Picks a peer that qualifies: a follower first, and another peer for each further attempt.
     pub fn pick(
         &self,
