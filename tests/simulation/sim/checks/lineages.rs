@@ -75,7 +75,10 @@ pub fn count_start(world: &mut World, id: LifeId) {
 /// It has returned with a disk from the time when it was the only voter, so it is a majority that has
 /// lost what it had acknowledged.
 fn has_forgotten_other_voters(world: &World, life: &Process) -> bool {
-    let knows_more = |it: &Process| it.lineage == life.lineage && it.status.voter_members.len() > 1;
+    // A process that is being removed may not have heard that it votes no longer.
+    let stays = |it: &Process| world.shard_of(it).table.get(it.me).is_some_and(|it| !it.is_leaving);
+    let knows_more =
+        |it: &Process| it.lineage == life.lineage && it.status.voter_members.len() > 1 && stays(it);
     world.shard_of(life).has_forgotten
         && life.status.voter_members.len() == 1
         && world.running(life.shard).any(knows_more)
