@@ -56,6 +56,30 @@ fn the_copies_of_a_rebuild_are_deleted_in_an_idle_shard_and_a_restart_needs_none
     Ok(())
 }
 
+/// Its files are newer than its snapshot, and older than the start of its Raft log.
+#[test]
+fn a_rebuild_that_a_restart_interrupts_is_completed_without_peers() -> Checked {
+    let mut world = compacted()?;
+    replace(&mut world, 2);
+    step_until(&mut world, 20_000, |it| it.count(Count::Load) == 1 && is_zero(it, 0));
+    world.run_ms(3_000)?;
+    world.cx.has_load = false;
+    world.machines[2].defects.log_us = Some(200_000);
+    replace(&mut world, 2);
+    step_until(&mut world, 20_000, |it| it.count(Count::Load) == 2);
+    world.run_ms(1_000)?;
+    let before = status(&world, 2);
+    assert_eq!(before.is_recoverable, Some(true));
+    assert!(before.snapshot.stored.unwrap().index < before.delivered, "{before:?}");
+    assert!(before.delivered.0 < entries_after(&world, 2), "{before:?}");
+
+    (0..3).for_each(|machine| world.kill(machine, "power failure"));
+    world.machines[2].defects.log_us = None;
+    world.start(2);
+    step_until(&mut world, 5_000, |it| it.count(Count::Load) == 3 && !status(it, 2).is_witness);
+    Ok(())
+}
+
 #[test]
 fn a_host_without_snapshots_keeps_only_committed_logs_in_its_files() -> Checked {
     let mut world = serving(Plan::fixed(1, &[Disks, HostFiles]))?;

@@ -18,6 +18,7 @@ use super::exemptions::Exemption;
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::host::table::{Effect, Table};
+use crate::sim::plan::Feature;
 use crate::sim::plan::{partition_id, position};
 use crate::sim::process::Process;
 use crate::sim::world::{LifeId, MachineId, Shard, World};
@@ -155,6 +156,11 @@ pub fn check_loaded(world: &mut World, id: LifeId, slots: &[(PartitionId, Slot)]
         (has_adopted(world, number), world.voters(number).len() == 1);
     let (life, shard) = (&mut world.lives[id], &mut world.cx.shards[number]);
     let lineage = life.lineage.expect("only members load");
+    // Only an earlier process has seen the slots in files that are replaced before any delivery.
+    let totals = life.account().totals;
+    let has_only_found_files = world.cx.plan.has(Feature::HostFiles)
+        && !life.snapshots.has_loaded
+        && totals.own + totals.foreign == 0;
     for &(partition, slot) in slots {
         let (partition, before) = (position(partition), life.account().slots(position(partition)));
         if let Some(ledger) = life.host.ledger() {
@@ -172,6 +178,7 @@ pub fn check_loaded(world: &mut World, id: LifeId, slots: &[(PartitionId, Slot)]
             )?;
             let may_repeat = ledger.on_step_down() == OnStepDown::Reload
                 || is_superseded
+                || has_only_found_files
                 || !shard.log.must_agree();
             ensure(
                 slot.0 >= before || may_repeat,

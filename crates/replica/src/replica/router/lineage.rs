@@ -51,7 +51,9 @@ impl Replica {
             if self.compactor.has_host_files() && (is_own || start.epoch.adopted.is_none()) {
                 self.snapshots.trust_host_files(start.index);
             }
-            self.restart_from(start);
+            // An interrupted rebuild begins again from its snapshot, which may be the last copy.
+            let stored = snapshot.as_ref().map_or(start.index, |it| it.index);
+            self.restart_from(start, stored.min(start.index));
         }
         if let Some(index) = self.histories.contradicted_at() {
             self.host.record_conflict(index);

@@ -326,7 +326,7 @@ impl Replica {
                 Action::DropDatabase => self.drop_database("the database is being replaced"),
                 Action::SkipTo(index) => self.skip_to(index),
                 Action::DeliverFrom(start) => {
-                    self.compactor.forget_host_claim();
+                    self.compactor.host_files_replaced(&start);
                     self.checks.database_replaced();
                     self.dispatcher.rewind(&start);
                 }

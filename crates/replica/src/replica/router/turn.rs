@@ -239,7 +239,7 @@ impl Replica {
         self.send_raft_messages(pass.messages);
         self.open_windows();
         if let Some(start) = pass.start {
-            self.restart_from(&start);
+            self.restart_from(&start, start.index);
         }
         let mut has_new_term = false;
         for entry in &pass.committed {
@@ -349,13 +349,14 @@ impl Replica {
         }
     }
 
-    /// Continues after a log start, which has just been received or read from disk.
-    pub(super) fn restart_from(&mut self, start: &LogStart) {
+    /// Continues after a log start, which has just been received or read from disk. If the host's own
+    /// files do not reach it, they may be replaced by a snapshot at `replaceable_from` or later.
+    pub(super) fn restart_from(&mut self, start: &LogStart, replaceable_from: LogIndex) {
         let streams = self.dispatcher.streams();
         let was_complete = streams.is_complete();
         // The host's own files may reach further than what it was given since its start.
         let seen_through =
-            if self.compactor.has_host_files() { start.index } else { streams.applied() };
+            if self.compactor.has_host_files() { replaceable_from } else { streams.applied() };
         self.give_up_undo("the leader has compacted entries that this replica needs");
         let has_lost = self.dispatcher.restart(start, &mut self.out);
         self.note_loss(has_lost);

@@ -107,8 +107,8 @@ impl Compactor {
     }
 
     /// A snapshot has replaced the files that the claim was about.
-    pub fn forget_host_claim(&mut self) {
-        self.host_files.forget_claim();
+    pub fn host_files_replaced(&mut self, snapshot: &LogStart) {
+        self.host_files.replaced(&snapshot.streams);
     }
 
     pub fn set_persisted(&mut self, partition: PartitionId, slot: Slot) {

@@ -110,8 +110,12 @@ impl HostFiles {
         reached.last().map_or(LogIndex(0), |checkpoint| checkpoint.index)
     }
 
-    pub fn forget_claim(&mut self) {
+    /// The host has loaded a snapshot of these streams, which may be older than its files were.
+    pub fn replaced(&mut self, streams: &[StreamStart]) {
         self.claimed.clear();
+        for stream in streams {
+            self.slots.entry(stream.partition).and_modify(|it| *it = stream.last_slot.min(*it));
+        }
     }
 
     pub fn has_unchecked_claim(&self) -> bool {

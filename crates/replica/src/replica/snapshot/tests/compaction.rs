@@ -68,12 +68,21 @@ fn a_checkpoint_is_no_longer_covered_after_a_load_has_taken_the_files_back() {
 fn a_claim_is_not_durable_until_the_host_has_reported_it() {
     let (own, snapshot) = ([PartitionId(1)], log_start(30, 40).streams);
     let mut files = HostFiles::new(vec![(PartitionId(1), Slot(50))]);
-    files.forget_claim();
+    files.replaced(&snapshot);
     assert!(!files.are_durable_through(&snapshot, &own));
     for (slot, is_durable) in [(50, true), (39, false)] {
         files.set_persisted(PartitionId(1), Slot(slot));
         assert_eq!(files.are_durable_through(&snapshot, &own), is_durable);
     }
+}
+
+#[test]
+fn a_load_takes_the_reported_slots_back_to_its_snapshot() {
+    let mut files = HostFiles::new(vec![(PartitionId(1), Slot(50))]);
+    files.add_checkpoint(log_start(10, 20));
+    files.add_checkpoint(log_start(30, 40));
+    files.replaced(&log_start(10, 20).streams);
+    assert_eq!(files.covered(&[PartitionId(1)]), LogIndex(10));
 }
 
 #[test]
