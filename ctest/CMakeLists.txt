@@ -264,20 +264,14 @@ add_test(NAME surface.exported_symbols
 add_test(NAME surface.hosts_of_earlier_versions_find_what_they_use
   COMMAND "${CMAKE_COMMAND}" -E env "CC=${CMAKE_C_COMPILER}" "CXX=${CMAKE_CXX_COMPILER}" "NM=${CMAKE_NM}"
           "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface.sh" "${MAKO_RAFT_ROOT}/include" "${MAKO_RAFT_LIBRARY}"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_6391976.txt"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_d8e1c2c.txt"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_d6cc33e.txt"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_ee264b32.txt"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_3ac14c7c.txt"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_9b1a0a26.txt"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_32ddbe0b.txt")
+          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_ccefb104.txt")
 
-foreach(release ee264b32 3ac14c7c 9b1a0a26 32ddbe0b)
-  mako_raft_surface_program(headers_${release} surface/headers_${release}.cc MakoRaft::mako_raft Threads::Threads)
-  set_target_properties(headers_${release} PROPERTIES CXX_STANDARD 11)
-  add_test(NAME surface.a_host_of_${release}_finds_what_it_uses_in_the_cxx_headers COMMAND headers_${release})
+foreach(standard 11 17)
+  set(program released_headers_${standard})
+  mako_raft_surface_program(${program} surface/released_headers.cc MakoRaft::mako_raft Threads::Threads)
+  set_target_properties(${program} PROPERTIES CXX_STANDARD ${standard})
+  add_test(NAME surface.a_released_host_finds_what_it_uses_in_cxx${standard} COMMAND ${program})
 endforeach()
-set_target_properties(headers_32ddbe0b PROPERTIES CXX_STANDARD 17)
 
 # --- monitoring ---------------------------------------------------------------------------------
 

@@ -47,9 +47,9 @@ smoke_tests='
   surface.network_clients_ network_clients
   surface.exported_symbols
   surface.hosts_of_earlier_versions_
-  surface.a_host_of_.*_finds_what_it_uses headers_ee264b32 headers_3ac14c7c headers_9b1a0a26 headers_32ddbe0b
+  surface.a_released_host_finds_what_it_uses released_headers_11 released_headers_17
   surface.dbtest_header_loads_a_snapshot_of_ mako_releases
-  surface.the_example_bank_of_9b1a0a26 mako_bank_9b1a0a26
+  surface.the_example_bank_restarts_ mako_bank
   surface.a_timed_dbtest_(ends_and_runs_again|leaves_shards) mako_dbtest
   surface.shard_class shard_class
   kv_server.(redis_cli_|redis_py_continues_|replies_agree_|nothing_is_served_|nothing_is_executed_after_a_redirect) kv_server

@@ -61,7 +61,6 @@
 
 #[doc(hidden)]
 pub mod backup;
-mod compat;
 pub mod helper;
 #[doc(hidden)]
 pub mod runtime;

@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// From the ground up, each with what it may import.
-const LAYERS: [(&str, &[&str]); 14] = [
+const LAYERS: [(&str, &[&str]); 13] = [
     ("types", &[]),
     ("sys", &[]),
     ("memory", &["sys"]),
-    ("storage", &["types", "sys", "compat"]),
+    ("storage", &["types", "sys"]),
     ("tls", &["types", "sys"]),
     ("transport", &["types", "sys", "memory", "tls"]),
-    ("config", &["types", "sys", "compat"]),
+    ("config", &["types", "sys"]),
     ("backup", &["types", "sys", "storage", "config"]),
-    ("replica", &["types", "storage", "compat"]),
-    ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica", "compat"]),
+    ("replica", &["types", "storage"]),
+    ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica"]),
     (
         "shard",
         &[
@@ -31,16 +31,10 @@ const LAYERS: [(&str, &[&str]); 14] = [
             "runtime",
             "config",
             "backup",
-            "compat",
         ],
     ),
-    ("helper", &["types", "sys", "transport", "replica", "runtime", "config", "shard", "compat"]),
-    ("ffi", &["types", "sys", "config", "shard", "helper", "compat"]),
-    // Deprecated aliases. The folders above import them only to re-export them at their old paths.
-    (
-        "compat",
-        &["types", "sys", "config", "runtime", "storage", "replica", "shard", "helper", "ffi"],
-    ),
+    ("helper", &["types", "sys", "transport", "replica", "runtime", "config", "shard"]),
+    ("ffi", &["types", "sys", "config", "shard", "helper"]),
 ];
 
 fn rust_files(folder: &Path) -> Vec<PathBuf> {

@@ -169,9 +169,9 @@ void check(stand_in::Stream snapshot) {
 
 }  // namespace release_9b1a0a26
 
-// Version 0.6.0 stores the same formats, and its example bank makes the same calls. It has added
-// the interfaces below. If one stops compiling, restore it instead of editing this list.
-namespace release_32ddbe0b {
+// Versions 0.6.0 and 0.7.0 store the same formats. They have added the interfaces below. If one
+// stops compiling, restore it instead of editing this list.
+namespace release_ccefb104 {
 
 using namespace mako_raft;
 using std::optional;
@@ -199,6 +199,7 @@ HAS_TYPE(Database::on_outcome, void (Database::*)(Receipt, OutcomeCallback) cons
 static_assert(Txn::kMaxPrefetchedBytes >= 8'000'000);
 HAS_TYPE(Txn::prefetch, void (Txn::*)(const vector<Txn::TableKey>&));
 HAS_TYPE(Worker::has_lost_conflict, bool (Worker::*)() const);
+HAS_TYPE(Worker::flush, void (Worker::*)());
 
 // For the templates, operators and default arguments. It only has to compile.
 [[maybe_unused]] bool use(Worker& worker, Table& table, Deadline deadline) {
@@ -212,7 +213,7 @@ HAS_TYPE(Worker::has_lost_conflict, bool (Worker::*)() const);
          first->state().addresses[0] == ShardAddresses();
 }
 
-}  // namespace release_32ddbe0b
+}  // namespace release_ccefb104
 }  // namespace
 
 // NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.

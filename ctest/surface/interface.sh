@@ -5,7 +5,7 @@
 #   interface.sh INCLUDE LIBRARY REFERENCE...     fails if a line of a REFERENCE is missing from that list, or a
 #                                                 function of it from the exports of LIBRARY; new lines are welcome
 #
-# Each release has a reference, interface_COMMIT.txt, made with:
+# The reference is that of the latest release, interface_COMMIT.txt. It was made with:
 #   git archive COMMIT include | tar -x -C FOLDER && ctest/surface/interface.sh FOLDER/include
 #
 # CC, CXX and NM name the tools.
@@ -82,7 +82,6 @@ fi
 failed=0
 for reference in "${@:3}"; do
   # Two structures may grow: the library allocates the state, and the extended host states its size.
-  # failover/c_abi.c passes each earlier size.
   missing=$(LC_ALL=C comm -23 "$reference" "$work/now" | sed -E '/^struct mako_raft_(extended_host|state): [0-9]* bytes$/d')
   functions=$(grep -v '^[A-Z]' "$reference" | grep -o '\bmako_raft_[a-z0-9_]*(' | tr -d '(' | sort -u)
   for function in $functions; do

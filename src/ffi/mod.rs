@@ -45,6 +45,3 @@ pub use status::mako_raft_status;
 fn is_in_use() -> bool {
     crate::helper::is_set_up() || shard::registry::is_any_open()
 }
-
-#[allow(deprecated)]
-pub use crate::compat::ffi::{database, host_state};

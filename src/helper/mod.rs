@@ -23,8 +23,6 @@ mod stats;
 mod callback_value;
 mod submission;
 
-#[doc(hidden)]
-pub use crate::compat::status_endpoint;
 pub(crate) use crate::runtime::{inside_callback, mark_own_thread};
 #[doc(inline)]
 pub use crate::runtime::{in_callback, HostLog, PartitionCounters, StateReader, StateWriter};

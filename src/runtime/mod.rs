@@ -51,7 +51,6 @@ mod tests;
 pub(crate) mod threads;
 mod tls_threads;
 
-pub use crate::compat::runtime::*;
 pub use config::{GroupConfig, RuntimeConfig, SnapshotConfig};
 pub use error::{NoAnswer, NotRestored, NotSought, StartError, Unfinished};
 pub use event_loop::ReadEnd;

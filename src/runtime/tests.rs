@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use crate::helper::host::Callbacks;
 use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId};
 use crate::replica::{Limits, Timing};
 use crate::storage::disk::Durability;

@@ -106,28 +106,6 @@ fn a_data_directory_that_is_deleted_or_replaced_stops_the_replica() {
 }
 
 #[test]
-fn a_data_directory_opens_whole_where_the_setting_asks_for_a_group_for_each_partition() {
-    with_lines(|| {
-        let place = tempfile::tempdir().unwrap();
-        let shard = Shard::new(2, &format!("data_dir: {}", place.path().display()));
-        restart_durably(&shard);
-        for partition in 0..2 {
-            helper::submit(b"log", partition).unwrap();
-            helper::wait_for_submit(partition).unwrap();
-        }
-        assert_eq!(helper::shutdown(), Ok(()));
-        shard.replace("raft: {", "raft: {grouping: partition, ");
-        assert_eq!(restart_durably(&shard).recv_timeout(SOON), Ok(1));
-        assert_eq!(LINES.now(log::Level::Warn, "raft.grouping: partition has no effect").len(), 1);
-        // Leadership was announced, so what came before it is delivered.
-        let delivered =
-            |partition| helper::counters(partition).map(|counters| counters.delivered_replayed);
-        assert_eq!((delivered(0), delivered(1)), (Ok(1), Ok(1)));
-        assert_eq!(helper::shutdown(), Ok(()));
-    });
-}
-
-#[test]
 fn a_shard_that_moved_to_other_ports_has_everything_when_the_operator_says_so() {
     with_lines(|| {
         let place = tempfile::tempdir().unwrap();

@@ -150,20 +150,3 @@ fn who_speaks_no_http_gets_the_text() {
         assert_eq!(helper::shutdown(), Ok(()));
     });
 }
-
-#[test]
-#[allow(deprecated)]
-fn the_released_function_for_the_path_of_the_control_socket_still_works() {
-    let path_with = |setting: Option<&str>| {
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/shard.yml").to_owned();
-        let environment =
-            |name: &str| setting.filter(|_| name == "MAKO_RAFT_CONTROL_SOCKET").map(Into::into);
-        let configuration = mako_raft::config::load_shard(&[file], &environment).unwrap();
-        let process = mako_raft::ids::ProcessId(1);
-        (helper::status::control_socket::path(&configuration, process), configuration)
-    };
-    let (path, configuration) = path_with(None);
-    assert!(path.unwrap().ends_with(format!("{:016x}-1.sock", configuration.topology.fingerprint)));
-    assert_eq!(path_with(Some("/run/p1.sock")).0, Some("/run/p1.sock".into()));
-    assert_eq!(path_with(Some("off")).0, None);
-}

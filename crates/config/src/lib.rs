@@ -7,8 +7,6 @@
 // Its logging macros keep the targets under `mako_raft`.
 extern crate mako_raft_base as log;
 
-#[allow(deprecated, reason = "this module defines the deprecated items")]
-mod compat;
 pub mod config;
 
 use mako_raft_base::sys;

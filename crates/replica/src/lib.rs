@@ -3,8 +3,6 @@
 //! This is an internal layer. Hosts depend on the crate `mako-raft`.
 #![forbid(unsafe_code)]
 
-#[allow(deprecated, reason = "this module defines the deprecated items")]
-mod compat;
 pub mod replica;
 
 use mako_raft_base::types::{self, ids};

@@ -6,8 +6,6 @@
 // Its logging macros keep the targets under `mako_raft`.
 extern crate mako_raft_base as log;
 
-#[allow(deprecated, reason = "this module defines the deprecated items")]
-mod compat;
 pub mod storage;
 
 use mako_raft_base::sys;

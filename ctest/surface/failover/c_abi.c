@@ -14,7 +14,6 @@ static mako_raft_failover_log last_log;
 static uint64_t started_after, undone_above;
 static mako_raft_undo_callback undo;  // For the next replica that begins.
 static const char long_log[2 << 20] = {15};
-static size_t host_size = sizeof(mako_raft_extended_host);
 
 static uint64_t timestamp_of(void *context, uint32_t partition, const char *log, size_t length) {
   uint64_t timestamp = 0;
@@ -81,7 +80,7 @@ static mako_raft_status start_handle(mako_raft_extended_host host, const char *d
   own_address(address, sizeof address, ":7001");
   const mako_raft_pair member = {"a", address};
   const mako_raft_pair settings[] = {{"max_log_bytes", "1MiB"}, {"data_dir", data_dir}};
-  host.base.size = host_size;
+  host.base.size = sizeof host;
   host.base.context = &destroyed;
   host.base.destructor = post;
   return mako_raft_shard_start_with("a", 2, &member, 1, settings, data_dir ? 2 : 1, &host.base,
@@ -184,30 +183,10 @@ static void a_host_that_undoes_a_refused_log_is_started_again(bool has_handle) {
   undo = NULL;
 }
 
-// The library must not read the field after the end of that structure.
-static void a_host_with_the_size_of_0_3_0_has_no_undo(void) {
-  host_size = 160;
-  undo = record_cut;
-  undone_above = 0;
+static void the_declared_limit_on_timestamps_is_reported(void) {
   begin(true, NULL);
-  hold_a_log();
-  CHECK(submit_bytes(1, long_log, sizeof long_log) == MAKO_RAFT_INVALID);
-  sem_wait(&stopped);
+  CHECK(mako_raft_shard_timestamp_limit(shard) == 1000);
   end();
-  CHECK(undone_above == 0 && sem_trywait(&started) != 0);
-  host_size = sizeof(mako_raft_extended_host);
-  undo = NULL;
-}
-
-static void a_host_with_the_size_of_0_5_0_has_no_limit_on_timestamps(void) {
-  const size_t sizes[] = {168, sizeof(mako_raft_extended_host)};
-  const uint64_t limits[] = {0, 1000};
-  for (int at = 0; at < 2; ++at) {
-    host_size = sizes[at];
-    begin(true, NULL);
-    CHECK(mako_raft_shard_timestamp_limit(shard) == limits[at]);
-    end();
-  }
 }
 
 static void *submit_while_cancelled(void *status) {
@@ -276,8 +255,7 @@ int main(int argc, char **argv) {
     a_host_that_undoes_a_refused_log_is_started_again(has_handle);
     a_cancelled_thread_drops_no_log(has_handle);
   }
-  a_host_with_the_size_of_0_3_0_has_no_undo();
-  a_host_with_the_size_of_0_5_0_has_no_limit_on_timestamps();
+  the_declared_limit_on_timestamps_is_reported();
   a_takeover_cuts_a_held_log(argv[1]);
   return 0;
 }

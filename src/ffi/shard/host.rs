@@ -179,15 +179,8 @@ pub struct mako_raft_extended_host {
     pub end_batch: mako_raft_end_batch_callback,
 }
 
-/// Programs that were compiled against 0.3.0 end before `undo`, up to 0.5.0 before `format`, and
-/// against 0.6.0 before `end_batch`.
-const HOST_SIZES: [usize; 5] = [
-    size_of::<mako_raft_host>(),
-    size_of::<mako_raft_extended_host>(),
-    offset_of!(mako_raft_extended_host, undo),
-    offset_of!(mako_raft_extended_host, format),
-    offset_of!(mako_raft_extended_host, end_batch),
-];
+/// The values that `host.size` may have.
+const HOST_SIZES: [usize; 2] = [size_of::<mako_raft_host>(), size_of::<mako_raft_extended_host>()];
 
 /// The callbacks of a [`mako_raft_host`], with its context.
 pub(super) struct ForeignHost {
@@ -250,7 +243,8 @@ impl ForeignHost {
         if !is_known {
             return Err(Error::Invalid(format!(
                 "host.size is {size}; expected sizeof(mako_raft_host), which is {}, or \
-                 sizeof(mako_raft_extended_host), which is {}",
+                 sizeof(mako_raft_extended_host), which is {}. Rebuild a host that was compiled \
+                 before release 0.7.0",
                 HOST_SIZES[0], HOST_SIZES[1]
             )));
         }

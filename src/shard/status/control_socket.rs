@@ -18,7 +18,6 @@ use rustix::net::{
 };
 
 use crate::config::Configuration;
-use crate::ids::ProcessId;
 use crate::sys::descriptors;
 
 /// Clients that wait to be accepted.
@@ -32,17 +31,6 @@ pub struct ControlSocket {
     listener: UnixListener,
     /// Its directory is a default one, which another user could create.
     is_default: bool,
-}
-
-/// The preferred path of the socket of `process` for this user, or `None` if the socket is off.
-#[deprecated(note = "use `location::candidates`, which also finds a socket in another directory")]
-pub fn path(configuration: &Configuration, process: ProcessId) -> Option<PathBuf> {
-    match &configuration.settings.control_socket {
-        Some(place) => place.path_for(configuration.topology.name_of(process)),
-        None => {
-            Some(location::directories().first()?.join(&location::names(configuration, process)[0]))
-        }
-    }
 }
 
 /// Connects to a control socket. `timeout` also applies to each read and write.

@@ -28,7 +28,6 @@ pub(crate) mod text;
 mod tls;
 mod watermark;
 
-pub use crate::compat::member_commands;
 pub use snapshot::{human_age, human_size};
 
 use std::net::SocketAddr;

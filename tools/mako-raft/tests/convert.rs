@@ -38,7 +38,7 @@ fn grouped_shard() -> Shard {
     let text = std::fs::read_to_string(shard.file()).unwrap().replace("127.41.3.1", &shard.host);
     std::fs::write(shard.file(), text).unwrap();
     // The directories still name the original hosts.
-    shard.set("grouping: partition, durability: os, moved_from: 332c0ba05aec010b");
+    shard.set("durability: os, moved_from: 332c0ba05aec010b");
     shard
 }
 

@@ -530,13 +530,6 @@ pub struct LogBytes<'a> {
 }
 
 impl<'a> LogBytes<'a> {
-    /// `with_nul` must end in a NUL that is not part of the log.
-    #[deprecated(note = "callbacks receive a `helper::HostLog`; use `HostLog::new`")]
-    pub fn new(with_nul: &'a [u8]) -> Self {
-        assert_eq!(with_nul.last(), Some(&0), "a delivered log is NUL-terminated");
-        Self { with_nul, timestamp: 0 }
-    }
-
     /// The timestamp that the host gave it, or 0.
     pub fn timestamp(self) -> u64 {
         self.timestamp

@@ -28,7 +28,7 @@ pub struct Arguments {
     pub data_dir: Option<PathBuf>,
     /// `--replication`, as given. Mako chooses between helpers with it; here there is one.
     pub replication: Option<String>,
-    /// `--raft-groups`, as given: `single` or `shard`, `multi` or `partition`. Without effect, as `raft.grouping`.
+    /// `--raft-groups`, as given: `single` or `shard`, `multi` or `partition`. It has no effect.
     pub raft_groups: Option<String>,
 }
 

@@ -73,6 +73,3 @@ pub use router::Replica;
 #[doc(hidden)]
 pub use crate::types::wire;
 pub use crate::types::{control, lineage, log_start, message, payload};
-
-#[allow(deprecated)]
-pub use crate::compat::{formation, group};

@@ -31,9 +31,6 @@ pub use crate::types::status::{Role, WatermarkStatus};
 
 pub use crate::types::durable::Write;
 
-#[allow(deprecated)]
-pub use crate::compat::{LaneItem, Wish};
-
 /// Everything that one [`super::Replica::advance`] asks for. Reused between calls: the caller drains it.
 #[derive(Default, Debug)]
 pub struct Outputs {

@@ -380,12 +380,6 @@ impl Transport {
         self.links.shut_down(self.local.now);
     }
 
-    /// See [`LinkStatus::has_backlog`].
-    #[deprecated(note = "use `link_status`")]
-    pub fn has_backlog(&self, to: ProcessId) -> bool {
-        self.link_status(to).is_some_and(|link| link.has_backlog)
-    }
-
     /// `None` while the link to `peer` is down.
     pub fn link_status(&self, peer: ProcessId) -> Option<LinkStatus> {
         self.links.get(peer).map(|link| link.status())

@@ -141,10 +141,7 @@ fn described(replica: &Replica, place: &Place, summary: &Summary) -> String {
         let count = summary.unfinished;
         text += &format!("\nPartly written logs that were omitted: {count}\n");
     }
-    text += &format!(
-        "\n{}\n\nStart {name} now, without raft.grouping and --raft-groups.\n",
-        place.described()
-    );
+    text += &format!("\n{}\n\nStart {name} now.\n", place.described());
     let others = replica.others();
     if !others.is_empty() {
         text += &format!(

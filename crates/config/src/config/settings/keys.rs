@@ -28,7 +28,6 @@ pub(super) enum Kind {
     /// The same; the default is `usual`, or less where the process may use little memory.
     MemorySize { min: u64, max: u64, usual: u64, field: fn(&mut Settings) -> &mut Option<u64> },
     PreferredLeader,
-    Grouping,
     ElectionCodes,
     OnStepDown,
     Directory { field: fn(&mut Settings) -> &mut Option<PathBuf> },
@@ -159,12 +158,6 @@ pub const KEYS: &[Key] = &[
         about: "Which process should lead: the one on which Mako submits (`designated`), any process (`none`), or the one that \
                 runs the named site.",
         kind: Kind::PreferredLeader,
-    },
-    Key {
-        name: "grouping",
-        default: "shard",
-        about: "Obsolete, and without effect.",
-        kind: Kind::Grouping,
     },
     Key {
         name: "election_codes",
@@ -421,7 +414,6 @@ impl Key {
                 format!("bytes, a whole number with or without KiB, MiB or GiB, from {} to {}", size(min), size(max))
             }
             Kind::PreferredLeader => "designated, none, or the name of a voting site".to_owned(),
-            Kind::Grouping => "shard or partition".to_owned(),
             Kind::ElectionCodes => "a map of first, gained and lost to a number other than 2, 3, 4, or null".to_owned(),
             Kind::OnStepDown => "unknown, undo, reload or saves_as_leader".to_owned(),
             Kind::Directory { .. } => "the path of a directory".to_owned(),

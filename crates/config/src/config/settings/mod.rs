@@ -22,8 +22,6 @@ use super::sections::Table;
 use super::topology::Topology;
 use super::yaml;
 use super::{Arguments, ConfigError, Place};
-#[allow(deprecated)]
-pub use crate::compat::Grouping;
 use crate::ids::{Level, ProcessId, SiteId};
 #[doc(inline)]
 pub use crate::types::introduction::BootstrapMode;
@@ -46,7 +44,6 @@ type Given = HashMap<&'static str, (Place, String)>;
 pub type Places = Vec<(String, Option<u16>)>;
 
 /// The checked settings. Times in milliseconds where nothing else is said, sizes in bytes.
-#[allow(deprecated, reason = "the type of `grouping`")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// How often a replica's clock ticks.
@@ -79,11 +76,6 @@ pub struct Settings {
     pub busy_poll_us: u64,
     /// Who should lead.
     pub preferred_leader: PreferredLeader,
-    /// `raft.grouping` is `partition`, which has no effect any more.
-    pub asks_for_groups: bool,
-    /// The value of `raft.grouping` or `--raft-groups`.
-    #[deprecated(note = "the setting has no effect")]
-    pub grouping: Grouping,
     /// What the election callback is called with.
     pub election_codes: ElectionCodes,
     /// Accepted and not yet committed, per partition; `None`: by what the process may use.
@@ -155,9 +147,6 @@ pub struct RestoreOrder {
     pub survivor: ProcessId,
     /// The lineages (one per group) that it may continue alone.
     pub lineages: Vec<u64>,
-    /// A copy of `lineages`.
-    #[deprecated(note = "renamed to `lineages`")]
-    pub formations: Vec<u64>,
 }
 
 /// `raft.moved_from`.
@@ -256,9 +245,6 @@ impl Default for Settings {
             apply_backlog_ms: 0,
             busy_poll_us: 0,
             preferred_leader: PreferredLeader::Designated,
-            asks_for_groups: false,
-            #[allow(deprecated)]
-            grouping: Grouping::Shard,
             election_codes: ElectionCodes { first: None, gained: None, lost: None },
             queue_bytes: None,
             log_memory_bytes: None,
@@ -344,25 +330,18 @@ impl Settings {
         if let Some(directory) = &arguments.data_dir {
             settings.data_dir = Some(directory.clone());
         }
-        let asking = settings.asks_for_groups.then(|| given.get("grouping")).flatten();
-        let mut asking = asking.map(|(place, path)| format!("{place}: {path}: partition"));
         if let Some(groups) = &arguments.raft_groups {
             match groups.to_ascii_lowercase().as_str() {
-                "single" | "shard" => asking = None,
-                "multi" | "partition" => asking = Some(format!("command line: --raft-groups: {groups}")),
+                "single" | "shard" => {}
+                "multi" | "partition" => warnings.push(format!(
+                    "command line: --raft-groups: {groups} has no effect: partitions with the same voters share one Raft group"
+                )),
                 _ => warnings.push(format!(
                     "command line: --raft-groups: {} is ignored; expected single, shard, multi or partition",
                     quoted(groups)
                 )),
             }
         }
-        #[allow(deprecated)]
-        if asking.is_some() {
-            settings.grouping = Grouping::Partition;
-        }
-        warnings.extend(asking.map(|asking| {
-            format!("{asking} has no effect: partitions with the same voters share one Raft group; remove the setting")
-        }));
         settings.adapts_election = !given.contains_key("election_ms");
         settings.check_together(&given)?;
         settings.tls.check(&given)?;

@@ -40,9 +40,6 @@ fn the_defaults_are_those_of_the_contract() {
         apply_backlog_ms: 1_000,
         busy_poll_us: 60,
         preferred_leader: PreferredLeader::Designated,
-        asks_for_groups: false,
-        #[allow(deprecated)]
-        grouping: super::Grouping::Shard,
         election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
         queue_bytes: None,
         log_memory_bytes: None,
@@ -78,7 +75,7 @@ fn the_defaults_are_those_of_the_contract() {
 #[test]
 fn every_key_of_the_table_can_be_given_in_the_file() {
     let text = "  tick_ms: 5\n  heartbeat_ms: 25\n  election_ms: 150\n  fast_failover: off\n  compression: ZSTD\n  shard_name: prod.orders\n  bootstrap: manual\n  form_wait_ms: 0\n  absent_ms: 10000\n  \
-                slow_member_ms: 100\n  drain_ms: 1\n  submit_wait_ms: 2\n  apply_backlog_ms: 3\n  busy_poll_us: 0\n  preferred_leader: s202\n  grouping: partition\n  \
+                slow_member_ms: 100\n  drain_ms: 1\n  submit_wait_ms: 2\n  apply_backlog_ms: 3\n  busy_poll_us: 0\n  preferred_leader: s202\n  \
                 election_codes: {first: null, gained: 0, lost: ~}\n  queue_bytes: 1MiB\n  log_memory_bytes: 2 GiB\n  \
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  link_bytes_per_s: 3 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
                 listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  status_text: false\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
@@ -108,9 +105,6 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         apply_backlog_ms: 3,
         busy_poll_us: 0,
         preferred_leader: PreferredLeader::Site(SiteId(4)),
-        asks_for_groups: true,
-        #[allow(deprecated)]
-        grouping: super::Grouping::Partition,
         election_codes: ElectionCodes { first: None, gained: Some(0), lost: None },
         queue_bytes: Some(1 << 20),
         log_memory_bytes: Some(2 << 30),
@@ -142,11 +136,9 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         status_text: false,
         control_port: Some(9_100),
         control_socket: Some(ControlPlace::At("/run/mine.sock".into())),
-        #[allow(deprecated)]
         restore: Some(RestoreOrder {
             survivor: ProcessId(1),
             lineages: vec![0x00ab_cdef_0123_4567, 1],
-            formations: vec![0x00ab_cdef_0123_4567, 1],
         }),
         moved_from: Some(MovedFrom::Fingerprint(0x123)),
         level_max: Level(0),
@@ -193,11 +185,10 @@ fn a_mistyped_environment_variable_is_named_with_the_setting_that_was_meant_and_
 #[test]
 fn an_environment_variable_wins_over_the_file() {
     type Holds = fn(&Settings) -> bool;
-    let cases: [(&str, &str, Holds); 9] = [
+    let cases: [(&str, &str, Holds); 8] = [
         ("MAKO_RAFT_TICK_MS", "7", |s| s.tick_ms == 7),
         ("MAKO_RAFT_QUEUE_BYTES", "2 MiB", |s| s.queue_bytes == Some(2 << 20)),
         ("MAKO_RAFT_PREFERRED_LEADER", "s301", |s| s.preferred_leader == PreferredLeader::Site(SiteId(2))),
-        ("MAKO_RAFT_GROUPING", "partition", |s| s.asks_for_groups),
         ("MAKO_RAFT_ELECTION_CODES", "{first: null, gained: 0}", |s| {
             s.election_codes == ElectionCodes { first: None, gained: Some(0), lost: Some(0) }
         }),
@@ -263,24 +254,15 @@ fn the_command_line_wins_over_the_variable() {
 }
 
 #[test]
-fn a_group_for_each_partition_is_accepted_without_effect_and_one_line_says_so() {
-    let warned = |raft: &str, variable: &str, arguments: &[&str]| {
-        let files = with(raft);
-        let files = if variable.is_empty() { files } else { files.variable("MAKO_RAFT_GROUPING", variable) };
-        let loaded = files.load(arguments).unwrap();
-        assert_eq!(loaded.topology.groups().len(), 1, "{raft} {arguments:?}");
+fn makos_option_for_a_group_per_partition_is_accepted_with_a_warning() {
+    let warned = |arguments: &[&str]| {
+        let loaded = with("").load(arguments).unwrap();
+        assert_eq!(loaded.topology.groups().len(), 1, "{arguments:?}");
         loaded.warnings
     };
-    let line = |place: &str| {
-        let rest = "has no effect: partitions with the same voters share one Raft group; remove the setting";
-        vec![format!("{place} {rest}")]
-    };
-    let (asked, none) = ("  grouping: partition\n", Vec::<String>::new());
-    assert_eq!(warned(asked, "", &[]), line("a.yml:8: raft.grouping: partition"));
-    assert_eq!(warned("", "Partition", &[]), line("environment: MAKO_RAFT_GROUPING: partition"));
-    assert_eq!(warned(asked, "partition", &["--raft-groups", "Multi"]), line("command line: --raft-groups: Multi"));
-    assert_eq!(warned("  grouping: shard\n", "", &["--raft-groups=single"]), none);
-    assert_eq!((warned(asked, "shard", &[]), warned(asked, "", &["--raft-groups=shard"])), (none.clone(), none));
+    let line = "command line: --raft-groups: Multi has no effect: partitions with the same voters share one Raft group";
+    assert_eq!(warned(&["--raft-groups", "Multi"]), [line]);
+    assert!(warned(&["--raft-groups=single"]).is_empty());
 }
 
 #[test]
@@ -350,7 +332,6 @@ fn mistakes_in_the_section_are_refused_with_line_key_and_what_would_be_right() {
             "  preferred_leader: ~\n",
             "a.yml:8: raft.preferred_leader: nothing; expected designated, none, or the name of a voting site".into(),
         ),
-        ("  grouping: both\n", "a.yml:8: raft.grouping: \"both\"; expected shard or partition".into()),
         ("  durability: yes\n", "a.yml:8: raft.durability: \"yes\"; expected fsync or os".into()),
         (
             "  data_dir: ~/logs\n",

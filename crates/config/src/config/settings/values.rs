@@ -58,13 +58,6 @@ pub(super) fn set(
                 _ => site(name, topology)?,
             }
         }
-        Kind::Grouping => {
-            settings.asks_for_groups = match word(node).as_deref() {
-                Some("shard") => false,
-                Some("partition") => true,
-                _ => return Err(refused()),
-            }
-        }
         Kind::ElectionCodes => settings.election_codes = codes(node, key)?,
         Kind::OnStepDown => {
             settings.on_step_down = match word(node).as_deref() {
@@ -223,8 +216,7 @@ fn restore_order(
     };
     let lineages: Option<Vec<u64>> = lineages.split(',').map(|digits| sixteen_digits(digits.trim())).collect();
     let lineages = lineages.ok_or_else(&refused)?;
-    #[allow(deprecated)]
-    Ok(RestoreOrder { survivor: survivor.id, formations: lineages.clone(), lineages })
+    Ok(RestoreOrder { survivor: survivor.id, lineages })
 }
 
 /// A lineage or a fingerprint, as our lines have it.

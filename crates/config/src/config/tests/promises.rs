@@ -213,7 +213,7 @@ fn an_even_number_of_voters_is_a_warning() {
 fn the_fingerprint_is_the_same_in_every_process_and_whatever_the_raft_section_says() {
     let expected = Files::with(SHARD).load(&[]).unwrap().topology.fingerprint;
     for process in ["localhost", "p1", "p2"] {
-        let text = format!("{SHARD}raft: {{tick_ms: 20, grouping: partition}}\nmode: {{ab: raft}}\n");
+        let text = format!("{SHARD}raft: {{tick_ms: 20}}\nmode: {{ab: raft}}\n");
         let other = Files::with(&text).load(&["-P", process]).unwrap().topology;
         assert_eq!(other.fingerprint, expected, "{process}");
     }

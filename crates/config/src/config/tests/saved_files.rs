@@ -135,8 +135,7 @@ fn a_no_break_space_is_named_where_the_file_is_no_yaml_for_it() {
 
 #[test]
 fn letter_case_means_nothing_in_an_ending_a_mode_and_a_keyword() {
-    let raft =
-        "raft: {grouping: Shard, durability: OS, preferred_leader: None, queue_bytes: 1 mib}\n";
+    let raft = "raft: {durability: OS, preferred_leader: None, queue_bytes: 1 mib}\n";
     let plain = Files::with(&format!("{SHARD}mode: {{ab: raft}}\n{}", raft.to_lowercase()))
         .load(&[])
         .unwrap();

@@ -242,12 +242,6 @@ impl Replica {
         self.peers.connected_mut(peer).into_iter().for_each(|peer| peer.link = link);
     }
 
-    /// Sets only [`LinkStatus::has_backlog`].
-    #[deprecated(note = "use `set_link`")]
-    pub fn set_backlog(&mut self, peer: ProcessId, backlog: bool) {
-        self.peers.connected_mut(peer).into_iter().for_each(|peer| peer.link.has_backlog = backlog);
-    }
-
     /// The transport had no space for this message, and has dropped it.
     pub fn not_sent(&mut self, to: ProcessId, message: &PeerMessage) {
         match (message, self.phase.node_mut(), self.peers.connected_mut(to)) {

@@ -73,8 +73,6 @@ pub use room::RoomLeft;
 pub(super) use spares::Spares;
 pub use directory::layout::{check_layout, group_directory, logged_groups, make_private, RESTORE_DIRECTORY};
 pub use directory::presence::Presence;
-#[allow(deprecated)]
-pub use crate::compat::PartReader;
 
 /// Length of a segment of the durable log. 64 MiB is long enough that starting one is rare, and short enough to prepare ahead.
 /// The log is compacted by whole segments, so a short log gets shorter ones.

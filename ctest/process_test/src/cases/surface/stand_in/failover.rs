@@ -17,8 +17,7 @@ cases! {
     a_stand_in_passes_the_narrow_limit_once_every_member_is_wide,
     the_example_bank_keeps_its_durable_transactions_on_a_stand_in,
     the_example_bank_spans_three_shards_on_a_stand_in,
-    the_example_bank_of_3ac14c7c_runs_on_a_stand_in,
-    the_example_bank_of_9b1a0a26_runs_on_a_stand_in,
+    the_example_bank_restarts_on_a_stand_in,
     dbtest_spans_two_shards_on_a_stand_in,
     dbtest_has_tables_for_24_warehouses_on_a_stand_in,
     dbtest_names_an_error_inside_a_stand_in,
@@ -217,20 +216,12 @@ fn the_example_bank_keeps_its_durable_transactions_on_a_stand_in() {
     (0..3).for_each(|i| shard.shut_down(i));
 }
 
-fn the_example_bank_of_3ac14c7c_runs_on_a_stand_in() {
-    run_and_restart_bank("mako_bank_3ac14c7c");
-}
-
-fn the_example_bank_of_9b1a0a26_runs_on_a_stand_in() {
-    run_and_restart_bank("mako_bank_9b1a0a26");
-}
-
-fn run_and_restart_bank(program: &str) {
+fn the_example_bank_restarts_on_a_stand_in() {
     let mut shard = Terminals::create();
     shard.configure(1, 2);
     let mut lines = Vec::new();
     for _ in 0..2 {
-        let mut command = shard.command(0, programs::path(program));
+        let mut command = shard.command(0, programs::path("mako_bank"));
         command.args([shard[0].name(), "shard.yml", "unused.yml", "2", "200"]);
         command.env("MAKO_RAFT_DATA_DIR", shard.data_dir(0));
         shard[0].start(&command);
