@@ -719,6 +719,11 @@ const char *mako_raft_names_get(const struct mako_raft_names *names,
 // Frees the list. Null is ignored.
 void mako_raft_names_free(struct mako_raft_names *names);
 
+// Call this after mako_raft_setup if the program should not run in memory by default. It returns
+// MAKO_RAFT_INVALID, with the remedy in mako_raft_last_error(), unless the process has a data
+// directory or raft.durability is "memory". Before mako_raft_setup it returns MAKO_RAFT_ORDER.
+mako_raft_status mako_raft_require_storage_choice(void);
+
 // Binds this process's port, starts to connect and to elect, and returns without waiting for peers.
 //
 // `action` 1 leaves forming the shard and the first campaign to the other processes; any other
@@ -1351,17 +1356,19 @@ mako_raft_status mako_raft_input_read(struct mako_raft_input *input,
 // MAKO_RAFT_ORDER. An error that only the table reveals, such as a busy port, reaches the host
 // through mako_raft_shard_state and the callback `replica_failed`.
 //
-// Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting; MAKO_RAFT_IO if the port or
-// the data directory cannot be used.
+// Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting, or if there is neither
+// raft.data_dir nor raft.durability "memory"; MAKO_RAFT_IO if the port or the data directory cannot
+// be used.
 mako_raft_status mako_raft_shard_launch(const char *process,
                                         const char *const *files,
                                         size_t file_count,
                                         const struct mako_raft_host *host,
                                         struct mako_raft_shard **shard);
 
-// The same without files, and without the variables MAKO_RAFT_*. The replicas that create a shard
-// must be given the same `members` in the same order; the first one is the preferred leader.
-// `settings` are keys of the `raft` section, such as "data_dir" or "tls.ca".
+// The same without files. The replicas that create a shard must be given the same `members` in the
+// same order; the first one is the preferred leader. `settings` are keys of the `raft` section, such
+// as "data_dir" or "tls.ca". Of the variables MAKO_RAFT_*, only DATA_DIR, DURABILITY, BOOTSTRAP and
+// TLS_MODE apply, each unless `settings` has that key.
 mako_raft_status mako_raft_shard_launch_with(const char *process,
                                              uint32_t partitions,
                                              const struct mako_raft_pair *members,

@@ -48,7 +48,8 @@
 //! let address = "127.0.0.1:7001";
 //! # let address = &std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
 //! let total = Arc::new(Total(AtomicU64::new(0)));
-//! let shard = Shard::start(Builder::new("a").member("a", address).build()?, total.clone())?;
+//! let configuration = Builder::new("a").member("a", address).in_memory().build()?;
+//! let shard = Shard::start(configuration, total.clone())?;
 //! shard.wait_until(Duration::from_secs(60), |state| state.is_leader)?;
 //!
 //! let applied = shard.submit(0, b"hello")?.wait()?;

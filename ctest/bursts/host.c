@@ -203,6 +203,10 @@ static mako_raft_status run(const char *line) {
   return MAKO_RAFT_OK;
 }
 
+// Release 0.7.0, whose results are recorded with this host too, lacks this function. It runs in
+// memory by default, and refuses `durability: memory`.
+__attribute__((weak)) mako_raft_status mako_raft_require_storage_choice(void);
+
 int main(int argc, char **argv) {
   if (argc != 5) {
     fprintf(stderr, "Usage: burst_host -f FILE -P NAME\n");
@@ -216,6 +220,9 @@ int main(int argc, char **argv) {
                                .save = save,
                                .load = load,
                                .leadership_changed = leadership_changed};
+  if (mako_raft_require_storage_choice != NULL && getenv("MAKO_RAFT_DATA_DIR") == NULL) {
+    setenv("MAKO_RAFT_DURABILITY", "memory", 1);
+  }
   const char *file = argv[2];
   if (mako_raft_shard_start(argv[4], &file, 1, &host, &shard) != MAKO_RAFT_OK) {
     fprintf(stderr, "cannot start: %s\n", mako_raft_last_error());

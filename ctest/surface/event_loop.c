@@ -119,12 +119,14 @@ static void launch(int replica) {
              getpid() & 255, 7001 + at);
     members[at] = (mako_raft_pair){names[at], addresses[at]};
   }
-  const mako_raft_pair settings[] = {
-      {"election_ms", "5000"}, {"drain_ms", "0"}, {"queue_bytes", "1MiB"}};
+  const mako_raft_pair settings[] = {{"durability", "memory"},
+                                     {"election_ms", "5000"},
+                                     {"drain_ms", "0"},
+                                     {"queue_bytes", "1MiB"}};
   const mako_raft_extended_host host = {
       .base = {.size = sizeof host, .context = (void *)&applied[replica], .apply = apply},
       .format = 2 + (uint32_t)replica};
-  CHECK(mako_raft_shard_launch_with(names[replica], 1, members, REPLICAS, settings, 3, &host.base,
+  CHECK(mako_raft_shard_launch_with(names[replica], 1, members, REPLICAS, settings, 4, &host.base,
                                     &shards[replica]) == MAKO_RAFT_OK);
   CHECK(mako_raft_shard_publish(shards[replica], texts[replica]) == MAKO_RAFT_OK);
 }

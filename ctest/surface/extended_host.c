@@ -61,15 +61,16 @@ static void start(size_t member_count, mako_raft_pair setting) {
              getpid() & 255, 7001 + at);
   }
   const mako_raft_pair members[] = {{"a", addresses[0]}, {"b", addresses[1]}};
-  const mako_raft_pair settings[] = {setting, {"drain_ms", "0"}};
+  const mako_raft_pair settings[] = {setting, {"drain_ms", "0"}, {"durability", "memory"}};
+  const size_t setting_count = strcmp(setting.name, "data_dir") == 0 ? 2 : 3;
   const mako_raft_extended_host host = {
       .base = {.size = sizeof host, .context = &destroyed, .destructor = post},
       .try_apply = try_apply,
       .replica_failed = replica_failed,
       .persisted = persisted,
       .digest = digest};
-  CHECK(mako_raft_shard_start_with("a", 1, members, member_count, settings, 2, &host.base,
-                                   &shard) == MAKO_RAFT_OK);
+  CHECK(mako_raft_shard_start_with("a", 1, members, member_count, settings, setting_count,
+                                   &host.base, &shard) == MAKO_RAFT_OK);
 }
 
 static void wait_until_leading(void) {
@@ -190,11 +191,12 @@ static void logs_are_applied_while_a_captured_point_is_saved(void) {
                                            .save = save_for_ever,
                                            .load = refuse_to_load},
                                   .save_mode = MAKO_RAFT_SAVE_CAPTURED};
+  const mako_raft_pair in_memory = {"durability", "memory"};
   CHECK(sem_init(&saving, 0, 0) == 0 && sem_init(&may_write, 0, 0) == 0);
-  CHECK(mako_raft_shard_start_with("a", 1, &member, 1, NULL, 0, &host.base, &shard) ==
+  CHECK(mako_raft_shard_start_with("a", 1, &member, 1, &in_memory, 1, &host.base, &shard) ==
         MAKO_RAFT_INVALID);
   host.capture = capture;
-  CHECK(mako_raft_shard_start_with("a", 1, &member, 1, NULL, 0, &host.base, &shard) ==
+  CHECK(mako_raft_shard_start_with("a", 1, &member, 1, &in_memory, 1, &host.base, &shard) ==
         MAKO_RAFT_OK);
   wait_until_leading();
   CHECK(write_log() == MAKO_RAFT_OK);

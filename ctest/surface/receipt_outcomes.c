@@ -26,10 +26,11 @@ static mako_raft_shard *start(const char *name, pid_t parent, int first_port) {
              parent & 255, first_port + at);
   }
   const mako_raft_pair members[] = {{"a", addresses[0]}, {"b", addresses[1]}};
-  const mako_raft_pair settings[] = {{"election_ms", "5000"}, {"drain_ms", "200"}};
+  const mako_raft_pair settings[] = {
+      {"durability", "memory"}, {"election_ms", "5000"}, {"drain_ms", "200"}};
   const mako_raft_host host = {.size = sizeof host, .apply = apply};
   mako_raft_shard *shard = NULL;
-  CHECK(mako_raft_shard_start_with(name, 1, members, 2, settings, 2, &host, &shard) ==
+  CHECK(mako_raft_shard_start_with(name, 1, members, 2, settings, 3, &host, &shard) ==
         MAKO_RAFT_OK);
   return shard;
 }

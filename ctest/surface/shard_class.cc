@@ -20,6 +20,8 @@ Shard::Pairs members() {
                     ".41:7001"}};
 }
 
+Shard::Pairs in_memory() { return {{"durability", "memory"}}; }
+
 mako_raft::ShardState await_leadership(const Shard& shard) {
   for (;;) {
     mako_raft::ShardState state = shard.state();
@@ -59,7 +61,7 @@ void results_are_awaited_or_notified() {
   const auto value = std::make_shared<std::string>();
   std::optional<mako_raft::Pending> survivor;
   {
-    const Shard shard("a", 1, members(), {}, register_host(value));
+    const Shard shard("a", 1, members(), in_memory(), register_host(value));
     shard.publish("port 1");
     const mako_raft::ShardState state = await_leadership(shard);
     CHECK(state.term > 0 && state.leader == "a" && state.members.at("a") == "port 1");
@@ -82,7 +84,7 @@ void a_failed_start_releases_the_host() {
                [&] { const Shard shard("a", {"absent.yml"}, register_host(value)); }));
   CHECK(value.use_count() == 1);
   CHECK(throws(MAKO_RAFT_INVALID, "apply is null",
-               [] { const Shard shard("a", 1, members(), {}, ShardHost()); }));
+               [] { const Shard shard("a", 1, members(), in_memory(), ShardHost()); }));
 }
 
 void only_an_exception_from_apply_stops_the_replica() {
@@ -96,7 +98,7 @@ void only_an_exception_from_apply_stops_the_replica() {
   };
   host.save = [&](uint32_t, mako_raft::ShardOutput&) { throw ++saves; };
   host.load = [](uint32_t, mako_raft::ShardInput&) {};
-  const Shard shard("a", 1, members(), {}, host);
+  const Shard shard("a", 1, members(), in_memory(), host);
   elected.get_future().get();
   CHECK(shard.submit(0, "x").wait().is_ok());
   while (saves == 0) CHECK(mako_raft_shard_snapshot(shard.handle(), 200, nullptr) != MAKO_RAFT_OK);
@@ -115,7 +117,7 @@ void a_host_with_its_own_files_reports_and_fails() {
     host.end_batch = [](uint32_t, uint64_t slot) {
       if (slot == 2) throw std::runtime_error("the commit has failed");
     };
-    const Shard shard("a", 1, members(), {}, host);
+    const Shard shard("a", 1, members(), in_memory(), host);
     CHECK(shard.submit(0, "x").wait().is_ok());
     shard.set_persisted(0, 1);
     CHECK(throws(MAKO_RAFT_INVALID, "only reached slot 1", [&] { shard.set_persisted(0, 2); }));
@@ -135,7 +137,7 @@ void the_c_structure_describes_any_host() {
   host.base.apply = [](void*, const mako_raft_committed_log* log, mako_raft_output* response) {
     mako_raft_output_write(response, log->bytes, log->length);
   };
-  const Shard shard("a", 1, members(), {}, host);
+  const Shard shard("a", 1, members(), in_memory(), host);
   shard.publish("here");
   await_leadership(shard);
   CHECK(shard.submit(0, "echo").wait().response == "echo");
@@ -150,7 +152,7 @@ struct StaticObject {
 
 // The callback of a read barrier runs on the library's event loop, unless it is already due.
 [[noreturn]] void the_exit_waits_for_a_notification() {
-  const Shard shard("a", 1, members(), {}, register_host(std::make_shared<std::string>()));
+  const Shard shard("a", 1, members(), in_memory(), register_host(std::make_shared<std::string>()));
   const std::thread::id main_thread = std::this_thread::get_id();
   for (;;) {
     const auto is_elsewhere = std::make_shared<std::promise<bool>>();

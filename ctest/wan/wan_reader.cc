@@ -40,6 +40,10 @@ int64_t now_us() {
 
 }  // namespace
 
+// Release 0.7.0, which the benchmark compares with, lacks this function. It runs in memory by
+// default, and refuses `durability: memory`.
+extern "C" __attribute__((weak)) mako_raft_status mako_raft_require_storage_choice();
+
 int main(int argc, char** argv) {
   if (argc != 7 || std::string(argv[1]) != "random") {
     std::cerr << "usage: wan_reader random 0 -f FILE -P PROCESS\n";
@@ -53,6 +57,7 @@ int main(int argc, char** argv) {
   host.size = sizeof host;
   host.context = &database;
   host.apply = apply;
+  if (mako_raft_require_storage_choice != nullptr) setenv("MAKO_RAFT_DURABILITY", "memory", 1);
   mako_raft_shard* shard = nullptr;
   if (mako_raft_shard_start(argv[6], &argv[4], 1, &host, &shard) != MAKO_RAFT_OK) {
     std::cerr << "wan_reader: " << mako_raft_last_error() << '\n';

@@ -107,6 +107,14 @@ pub unsafe extern "C" fn mako_raft_names_free(names: *mut mako_raft_names) {
     }
 }
 
+/// Call this after mako_raft_setup if the program should not run in memory by default. It returns
+/// MAKO_RAFT_INVALID, with the remedy in mako_raft_last_error(), unless the process has a data
+/// directory or raft.durability is "memory". Before mako_raft_setup it returns MAKO_RAFT_ORDER.
+#[unsafe(no_mangle)]
+pub extern "C" fn mako_raft_require_storage_choice() -> mako_raft_status {
+    checked(helper::require_storage_choice)
+}
+
 /// Binds this process's port, starts to connect and to elect, and returns without waiting for peers.
 ///
 /// `action` 1 leaves forming the shard and the first campaign to the other processes; any other

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::config;
+use crate::config::{self, settings::WithoutChoice};
 use crate::shard::{Instance, Lifecycle, Prepared};
 
 use super::registration::Forgotten;
@@ -181,10 +181,17 @@ fn prepare(arguments: &[String]) -> Result<Prepared, HelperError> {
     let environment = |name: &str| std::env::var_os(name);
     let configuration = config::load(arguments, &environment)
         .map_err(|error| HelperError::Invalid(error.to_string()))?;
-    configuration.warnings.iter().for_each(|warning| log::warn!("{warning}"));
-    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    config::mistyped_variables(variables).for_each(|warning| log::warn!("{warning}"));
+    crate::shard::check_start(&configuration, WithoutChoice::UseMemory)?;
     Ok(crate::shard::prepare(configuration)?)
+}
+
+/// Fails unless the process has a data directory or has chosen `raft.durability: memory`.
+///
+/// # Errors
+/// `Invalid` with the remedy, or `Order` before `setup`.
+pub fn require_storage_choice() -> Result<(), HelperError> {
+    let configuration = directory::configuration().ok_or_else(directory::not_ready)?;
+    configuration.check_storage(WithoutChoice::Refuse).map_err(|error| HelperError::Invalid(error.to_string()))
 }
 
 /// Contract 3.4: binds, starts to connect and elect, and returns without waiting for peers. `action` 1: do

@@ -63,7 +63,7 @@ pub use submission::{submit, wait_for_submit};
 #[doc(hidden)]
 pub use {
     crate::runtime::Attempt,
-    lifecycle::{end_callbacks, shutdown_and_forget},
+    lifecycle::{end_callbacks, require_storage_choice, shutdown_and_forget},
     stats::{has_data_dir, set_unreplayed},
     submission::{refuse, report_dropped, submit_step, wait_for_submit_step},
 };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::backup::{BackupFile, Output, Stream};
+use crate::config::settings::WithoutChoice;
 use crate::config::Configuration;
 use crate::ids::{PartitionId, ProcessId, Slot};
 use crate::replica::output;
@@ -19,7 +20,7 @@ use super::adapter::PartitionLink;
 use super::launch::{IfUnlisted, Launch, Unstarted};
 use super::pending::pending;
 use super::state::{State, StateWatch};
-use super::{run_id, status, unanswered};
+use super::{check_start, run_id, status, unanswered};
 use super::{Applied, DatabaseState, Error, Host, Instance, MemberChange, MemberTable};
 use super::{Pending, Role};
 
@@ -92,8 +93,9 @@ impl Shard {
     /// host through [`Shard::state`] and [`Host::replica_failed`].
     ///
     /// # Errors
-    /// [`Error::Invalid`] for wrong TLS files or a log that does not fit the configuration, and
-    /// [`Error::Io`] if the port or the data directory cannot be used.
+    /// [`Error::Invalid`] if there is neither a data directory nor `durability: memory`, and for
+    /// wrong TLS files or a log that does not fit the configuration. [`Error::Io`] if
+    /// the port or the data directory cannot be used.
     pub fn launch(configuration: Configuration, host: Arc<dyn Host>) -> Result<Self, Error> {
         let (shard, unstarted) = Self::bind(configuration, host, IfUnlisted::SearchInBackground)?;
         shard.instance.start(unstarted).map(|()| shard)
@@ -115,9 +117,7 @@ impl Shard {
         host: Arc<dyn Host>,
         if_unlisted: IfUnlisted,
     ) -> Result<(Self, Unstarted), Error> {
-        for warning in &configuration.warnings {
-            log::warn!("{warning}");
-        }
+        check_start(&configuration, WithoutChoice::Refuse)?;
         let (launch, unstarted) = Launch::bind(configuration, host, if_unlisted)?;
         let (links, state) = (launch.links().clone(), launch.state().clone());
         Ok((Self { instance: Arc::new(launch), links, state }, unstarted))

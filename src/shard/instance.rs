@@ -6,7 +6,8 @@ use std::sync::{Arc, OnceLock};
 
 use crate::config::cluster::{voters_of, ClusterFile, ListedShard};
 use crate::config::members::{other_shards, read_history, read_lineage, MemberTable};
-use crate::config::{description, Configuration};
+use crate::config::settings::WithoutChoice;
+use crate::config::{self, description, Configuration};
 use crate::ids::{GroupId, Level, Levels};
 use crate::runtime::{
     Bound, Cluster, MembersConfig, Runtime, RuntimeConfig, RuntimeHost, StartError, Storage,
@@ -53,6 +54,19 @@ impl Instance {
             let _ = description::store(&self.live.get(), data_dir);
         }
     }
+}
+
+/// Logs the warnings of a configuration, and applies the rules that only a starting replica can.
+pub(crate) fn check_start(
+    configuration: &Configuration,
+    without_choice: WithoutChoice,
+) -> Result<(), Error> {
+    for warning in &configuration.warnings {
+        log::warn!("{warning}");
+    }
+    config::check_variables()?;
+    config::joining::check(configuration)?;
+    Ok(configuration.check_storage(without_choice)?)
 }
 
 /// A replica whose certificates are loaded and whose storage is open. It has no port or thread yet.
@@ -150,8 +164,7 @@ impl Reserved {
     /// Also finds the errors of the start that do not depend on the member table.
     pub fn new(unlisted: &Configuration, stand_in: &Configuration) -> Result<Self, Error> {
         let settings = &unlisted.settings;
-        let data_dir = unlisted.arguments.data_dir.as_ref().or(settings.data_dir.as_ref());
-        if let Some(directory) = data_dir {
+        if let Some(directory) = unlisted.data_dir() {
             check_lock(&disk::group_directory(directory, GroupId(0)))?;
         } else if settings.spill_bytes > 0 && settings.spill_dir.is_some() {
             spill_directory(settings.spill_dir.as_deref()).map_err(StartError::Spill)?;

@@ -66,7 +66,6 @@ impl Launch {
         if_unlisted: IfUnlisted,
     ) -> Result<(Self, Unstarted), Error> {
         if configuration.is_unlisted() && if_unlisted == IfUnlisted::SearchInBackground {
-            super::search::check_requirements(&configuration)?;
             return Self::bind_stand_in(configuration, host);
         }
         Self::bind_replica(super::search::prepare(configuration)?, host)

@@ -70,7 +70,7 @@ pub use report::Report;
 pub use state::State;
 
 pub(crate) use commands::unanswered;
-pub(crate) use instance::{Instance, Prepared};
+pub(crate) use instance::{check_start, Instance, Prepared};
 pub(crate) use launch::IfUnlisted;
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use live_configuration::LiveConfiguration;

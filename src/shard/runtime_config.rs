@@ -19,7 +19,7 @@ use super::usable_memory::usable_memory;
 
 /// What `setup` learned, for a new run; says how much memory that may take. `setup2` decides about campaigning.
 pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> RuntimeConfig {
-    let Configuration { topology, settings, arguments, .. } = configuration;
+    let Configuration { topology, settings, .. } = configuration;
     let me = topology.process(topology.me);
     let groups: Vec<GroupConfig> = topology
         .groups()
@@ -29,8 +29,6 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         .collect();
     let partitions = groups.iter().map(|group| group.own_partitions.len()).sum();
     let memory = MemoryPlan::new(settings, partitions, usable_memory());
-    // `-r` wins over the file and its variable.
-    let data_dir = arguments.data_dir.as_ref().or(settings.data_dir.as_ref());
     RuntimeConfig {
         me: me.id,
         run,
@@ -65,7 +63,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         drain_wait: Duration::from_millis(settings.drain_ms),
         max_log_bytes: size(settings.max_log_bytes),
         fragment_bytes: size(settings.fragment_bytes),
-        disk: data_dir.map(|directory| (absolute(directory), durability(settings.durability))),
+        disk: configuration.data_dir().map(|directory| (absolute(directory), durability(settings.durability))),
         restore: settings.restore.as_ref().map(|order| replica::RestoreOrder {
             survivor: order.survivor,
             lineages: order.lineages.clone(),
@@ -74,6 +72,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
             bootstrap: settings.bootstrap,
             proposes_table: settings.moved_from.is_some(),
             prefers_designated: settings.preferred_leader == PreferredLeader::Designated,
+            avoids_shards_on_disk: configuration.lacks_storage_choice(),
             ..StartConfig::default()
         },
         busy_poll: Duration::from_micros(settings.busy_poll_us),
@@ -180,7 +179,8 @@ fn absolute(directory: &Path) -> PathBuf {
 
 fn durability(durability: Durability) -> disk::Durability {
     match durability {
-        Durability::Fsync => disk::Durability::Fsync,
+        // A program may have added a directory to its configuration, which then takes precedence.
+        Durability::Fsync | Durability::Memory => disk::Durability::Fsync,
         Durability::Os => disk::Durability::Os,
     }
 }

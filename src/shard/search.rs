@@ -11,7 +11,7 @@ use super::adapter::Adapter;
 use super::state::StateWatch;
 use super::{Error, Host, Lifecycle, Log, Prepared};
 use crate::config::members::{Address, MemberChange, MemberTable, ShardId, Version};
-use crate::config::settings::BootstrapMode;
+use crate::config::settings::{BootstrapMode, Durability};
 use crate::config::Configuration;
 use crate::runtime::Threads;
 use crate::sys::joining::rest;
@@ -20,7 +20,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// This blocks while the process is missing from both the files and the member table.
 pub(crate) fn prepare(configuration: Configuration) -> Result<Prepared, Error> {
-    check_requirements(&configuration)?;
     if !configuration.is_unlisted() {
         return Prepared::of_listed(configuration);
     }
@@ -29,14 +28,6 @@ pub(crate) fn prepare(configuration: Configuration) -> Result<Prepared, Error> {
     let found = search.wait(|| false);
     search.stand_in.end()?;
     Prepared::of_listed(found?)
-}
-
-/// Fails if the file that a member has written requires a setting that this process lacks.
-pub(super) fn check_requirements(configuration: &Configuration) -> Result<(), Error> {
-    if let Some(warning) = crate::config::joining::check(configuration)? {
-        log::warn!("{warning}");
-    }
-    Ok(())
 }
 
 /// The owner starts and ends the stand-in.
@@ -126,6 +117,7 @@ fn stand_in(configuration: &Configuration) -> Result<Configuration, Error> {
         settings.status_listen = Some(vec![(host, None)]);
     }
     (settings.data_dir, settings.spill_bytes, settings.cluster) = (None, 0, None);
+    settings.durability = Durability::Memory;
     (settings.restore, settings.bootstrap) = (None, BootstrapMode::Manual);
     Ok(own)
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mako_raft::config::Builder;
+use mako_raft::config::{Builder, Configuration};
 use mako_raft::{Host, Log, Shard};
 use tempfile::TempDir;
 
@@ -65,9 +65,18 @@ impl Layout {
     }
 }
 
+/// Builds the configuration, and chooses memory if it has no data directory.
+#[track_caller]
+pub fn configure(builder: &Builder) -> Configuration {
+    match builder.build().unwrap() {
+        built if built.lacks_storage_choice() => builder.clone().in_memory().build().unwrap(),
+        built => built,
+    }
+}
+
 #[track_caller]
 pub fn start_shard(builder: &Builder, host: Arc<dyn Host>) -> Shard {
-    Shard::start(builder.build().unwrap(), host).unwrap()
+    Shard::start(configure(builder), host).unwrap()
 }
 
 #[track_caller]

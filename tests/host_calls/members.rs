@@ -88,6 +88,7 @@ fn start(configuration: config::Configuration) -> mako_raft::Shard {
 fn start_p1(shard: &Shard) -> mako_raft::Shard {
     let mut configuration = config::from_files(&[shard.file.to_str().unwrap()], "p1").unwrap();
     configuration.settings.control_port = None;
+    configuration.settings.durability = config::settings::Durability::Memory;
     start(configuration)
 }
 
@@ -147,7 +148,7 @@ fn the_leader_and_the_format_follow_the_member_table() {
             scope
                 .spawn(|| wait_for("p2 votes", || p1.change_members(change.clone(), SOON).is_ok()));
             wait_for("p2 is listed", || p1.members().named("p2").is_some());
-            start(config::Builder::new("p2").members(&p1.members()).build().unwrap())
+            start(config::Builder::new("p2").members(&p1.members()).in_memory().build().unwrap())
         });
         wait_for("p2 is elected", || p1.transfer_leadership("p2", SOON).is_ok());
         wait_for("p2 is known", || leader() == at("p2", PORT + 2));

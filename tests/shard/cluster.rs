@@ -230,7 +230,8 @@ fn a_failed_call_ends_the_wait_on_a_channel() {
 #[test]
 fn a_host_that_cannot_undo_is_refused() {
     let layout = Layout::new();
-    let started = Shard::start(builder(&layout, 0).build().unwrap(), Arc::new(Lists::default()));
+    let started =
+        Shard::start(builder(&layout, 0).in_memory().build().unwrap(), Arc::new(Lists::default()));
     let error: Error = started.err().unwrap();
     assert!(error.to_string().contains("needs a host with a watermark and an undo"), "{error}");
 }

@@ -44,8 +44,9 @@ pub struct mako_raft_pair {
 /// MAKO_RAFT_ORDER. An error that only the table reveals, such as a busy port, reaches the host
 /// through mako_raft_shard_state and the callback `replica_failed`.
 ///
-/// Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting; MAKO_RAFT_IO if the port or
-/// the data directory cannot be used.
+/// Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting, or if there is neither
+/// raft.data_dir nor raft.durability "memory"; MAKO_RAFT_IO if the port or the data directory cannot
+/// be used.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_launch(
     process: *const c_char,
@@ -62,9 +63,10 @@ pub unsafe extern "C" fn mako_raft_shard_launch(
     }
 }
 
-/// The same without files, and without the variables MAKO_RAFT_*. The replicas that create a shard
-/// must be given the same `members` in the same order; the first one is the preferred leader.
-/// `settings` are keys of the `raft` section, such as "data_dir" or "tls.ca".
+/// The same without files. The replicas that create a shard must be given the same `members` in the
+/// same order; the first one is the preferred leader. `settings` are keys of the `raft` section, such
+/// as "data_dir" or "tls.ca". Of the variables MAKO_RAFT_*, only DATA_DIR, DURABILITY, BOOTSTRAP and
+/// TLS_MODE apply, each unless `settings` has that key.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_launch_with(
     process: *const c_char,

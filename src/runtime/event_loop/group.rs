@@ -39,7 +39,6 @@ pub struct Group {
     driver: Driver,
     around: Surroundings,
     watch: Watch,
-    has_logged_missing_disk: bool,
     /// The callers that wait for a forced cluster to be on disk.
     forcers: Vec<Sender<()>>,
 }
@@ -74,7 +73,6 @@ impl Group {
             driver: Driver::default(),
             around,
             watch: Watch::default(),
-            has_logged_missing_disk: false,
             forcers: Vec::new(),
         }
     }
@@ -214,17 +212,6 @@ impl Group {
         }
         for line in lines {
             line.log();
-        }
-    }
-
-    pub(super) fn log_missing_disk(&mut self) {
-        if !self.has_logged_missing_disk && self.replica.lacks_disk() {
-            self.has_logged_missing_disk = true;
-            log::warn!(
-                "this process votes without a data directory, although another voter has one, so a \
-                 power cut loses the logs that it has acknowledged. If the shard should be durable, \
-                 restart it with raft.data_dir"
-            );
         }
     }
 

@@ -215,7 +215,6 @@ impl EventLoop {
         self.network.log_delayed();
         if !self.is_draining() {
             self.groups.each(|group| group.log_stalls(time));
-            self.groups.each(Group::log_missing_disk);
         }
     }
 

@@ -5,6 +5,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::SocketAddr;
 
 use mako_raft::config::cluster::ClusterFile;
+use mako_raft::config::settings::WithoutChoice;
 use mako_raft::config::topology::{Process, Role, Topology};
 use mako_raft::config::{self, settings::PreferredLeader, ConfigError, Configuration};
 use mako_raft::helper::certificates;
@@ -18,6 +19,7 @@ use crate::{certificate_check, Unfinished};
 pub fn run(arguments: &Check) -> Result<String, Unfinished> {
     let files = if arguments.files.is_empty() { &arguments.file } else { &arguments.files };
     let invalid = |error: ConfigError| Unfinished::Failed(error.to_string());
+    config::check_variables().map_err(invalid)?;
     let ([file], true) = (&files[..], files.iter().all(|it| ClusterFile::is_one(it))) else {
         return Ok(check_shard(files, arguments)?.0);
     };
@@ -79,12 +81,12 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
             first.unwrap_or("none")
         );
     }
-    let place = settings.data_dir.as_ref().map(|path| path.display().to_string());
-    let _ = writeln!(
-        text,
-        "logs: {}",
-        place.as_deref().unwrap_or("in memory only, unless -r names a data directory")
-    );
+    let place = match configuration.data_dir() {
+        Some(directory) => directory.display().to_string(),
+        None if configuration.lacks_storage_choice() => "not set".to_owned(),
+        None => "in memory only".to_owned(),
+    };
+    let _ = writeln!(text, "logs: {place}");
     if let Some(name) = &settings.shard_name {
         let _ = writeln!(text, "shard name: {name}");
     }
@@ -104,11 +106,10 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
     let mut conflicts = conflicts(configuration);
     conflicts.extend(ignored_section(configuration));
     // The process may still get these from its arguments or its environment.
-    conflicts
-        .extend(config::joining::check(configuration).unwrap_or_else(|it| Some(it.to_string())));
-    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    let mistyped: Vec<String> = config::mistyped_variables(variables).collect();
-    let warnings = [&configuration.warnings, &mistyped, &conflicts, &replicas.shared_hosts()];
+    let lacks =
+        [config::joining::check(configuration), configuration.check_storage(WithoutChoice::Refuse)];
+    conflicts.extend(lacks.into_iter().find_map(Result::err).map(|lack| lack.to_string()));
+    let warnings = [&configuration.warnings, &conflicts, &replicas.shared_hosts()];
     let warnings = warnings.into_iter().flatten().map(String::as_str);
     warnings.chain(certificates::plaintext_warning(configuration)).for_each(|warning| {
         let _ = writeln!(text, "warning: {warning}");

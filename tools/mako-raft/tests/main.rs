@@ -12,5 +12,6 @@ mod released_backup;
 mod remote;
 mod replicas;
 mod snapshots;
+mod storage_choice;
 mod tls;
 mod without_files;

@@ -121,12 +121,13 @@ fn files_are_shown_as_they_are_understood_or_their_mistake_is_named() {
 }
 
 #[test]
-fn config_check_warns_of_a_misspelled_environment_variable() {
+fn config_check_refuses_a_misspelled_environment_variable() {
     let shard = Shard::new();
     let mut command = tool();
     command.args(["config", "check", &shard.file()]).env("MAKO_RAFT_DATA_DIRR", "data");
-    let text = said(&command.output().unwrap());
-    assert!(text.contains("the closest match is MAKO_RAFT_DATA_DIR"), "{text}");
+    let refused = command.output().unwrap();
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(said(&refused).contains("not a setting; expected MAKO_RAFT_DATA_DIR,"), "{refused:?}");
 }
 
 #[test]

@@ -1,19 +1,28 @@
 //! A configuration that a program gives in code instead of files.
 
 use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
 use super::members::{self, quote, MemberTable};
 use super::sections::Sections;
-use super::settings::BootstrapMode;
+use super::settings::{BootstrapMode, KEYS};
 use super::{Arguments, ConfigError, Configuration, Place};
 
 /// What error messages show in place of a file name.
 pub(super) const SOURCE: &str = "Builder";
 
-/// Builds the [`Configuration`] of one replica. The variables `MAKO_RAFT_*` do not apply to it.
+/// The settings whose variables apply unless the code sets them. They decide whether data can be
+/// lost or exposed, so an operator must be able to set them without a rebuild.
+const OPERATOR_KEYS: [&str; 4] = ["data_dir", "durability", "bootstrap", "tls.mode"];
+
+/// Builds the [`Configuration`] of one replica. It needs [`Builder::data_dir`] or
+/// [`Builder::in_memory`] to start.
+///
+/// Of the variables `MAKO_RAFT_*`, only `DATA_DIR`, `DURABILITY`, `BOOTSTRAP` and `TLS_MODE` apply,
+/// each unless the code sets that key. A directory from either side takes precedence over memory.
 ///
 /// The replicas that create a shard must be given the same members, in the same order, and the same
 /// number of partitions. A later member uses [`Builder::members_yaml`].
@@ -49,7 +58,7 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// For the member named `me`, with one partition and the log in memory.
+    /// For the member named `me`, with one partition.
     pub fn new(me: &str) -> Self {
         let (members, settings) = Default::default();
         Self { me: me.to_owned(), members, table: None, partitions: 1, settings }
@@ -85,6 +94,11 @@ impl Builder {
     /// The `mako-raft` command takes it in place of a file, as in `mako-raft status -f DIRECTORY`.
     pub fn data_dir(self, directory: impl AsRef<Path>) -> Self {
         self.path("data_dir", directory.as_ref())
+    }
+
+    /// Uses no data directory. The shard loses all its data when all its replicas have stopped.
+    pub fn in_memory(self) -> Self {
+        self.set("durability", "memory")
     }
 
     /// With [`BootstrapMode::Manual`], only `Shard::init` creates the shard, so replicas that have
@@ -135,15 +149,20 @@ impl Builder {
     /// # Errors
     /// The first mistake, with its key.
     pub fn build(&self) -> Result<Configuration, ConfigError> {
+        self.build_in(&|name| std::env::var_os(name))
+    }
+
+    fn build_in(
+        &self,
+        environment: &dyn Fn(&str) -> Option<OsString>,
+    ) -> Result<Configuration, ConfigError> {
         let mut text = self.table.clone().map_or_else(|| self.topology(), Ok)?;
         text += "raft:\n";
         for (key, value) in &self.settings {
             let _ = writeln!(text, "  {}: {}", quote(key), quote(value));
         }
         let arguments = Arguments::of_process(vec![SOURCE.to_owned()], &self.me);
-        // The default directory for the member table still comes from the environment.
-        let environment =
-            |name: &str| std::env::var_os(name).filter(|_| !name.starts_with("MAKO_RAFT_"));
+        let environment = |name: &str| environment(name).filter(|value| self.heeds(name, value));
         let sections = || Sections::of_text(SOURCE, &text);
         let built = sections().and_then(|it| {
             let built = super::configure(arguments, it, Some(&self.me), &environment)?;
@@ -151,8 +170,20 @@ impl Builder {
         });
         built.map_err(|error| match error.place {
             Place::File { ref file, .. } if file != SOURCE => error,
+            Place::Environment => error,
             _ => ConfigError { place: Place::whole(SOURCE), ..error },
         })
+    }
+
+    /// Whether this variable applies. One that is no setting may name the directory for the member table.
+    fn heeds(&self, variable: &str, value: &OsStr) -> bool {
+        let Some(key) = KEYS.iter().find(|key| key.variable() == variable) else { return true };
+        let cancels_directory = key.name == "durability"
+            && value.eq_ignore_ascii_case("memory")
+            && self.settings.contains_key("data_dir");
+        OPERATOR_KEYS.contains(&key.name)
+            && !self.settings.contains_key(key.name)
+            && !cancels_directory
     }
 
     /// Each site has the name of its process.
@@ -204,6 +235,29 @@ mod tests {
         assert_eq!(built.settings.tls.key.as_deref(), Some(Path::new("key")));
         let again = Builder::new("a").members(&topology.member_table()).build().unwrap();
         assert_eq!(again.topology.greeted_fingerprint(), topology.greeted_fingerprint());
+    }
+
+    #[test]
+    fn the_variables_for_safety_apply_unless_the_code_has_decided() {
+        let build = |builder: Builder, name: &str, value: &str| {
+            builder.build_in(&|variable| (variable == name).then(|| value.into()))
+        };
+        let settings = |builder, name, value| build(builder, name, value).unwrap().settings;
+        for (builder, directory) in
+            [(two(), "/unit"), (two().in_memory(), "/unit"), (two().data_dir("/code"), "/code")]
+        {
+            let found = settings(builder, "MAKO_RAFT_DATA_DIR", "/unit").data_dir;
+            assert_eq!(found.as_deref(), Some(Path::new(directory)));
+        }
+        assert!(!build(two(), "MAKO_RAFT_DURABILITY", "memory").unwrap().lacks_storage_choice());
+        let on_disk = two().data_dir("/code");
+        assert!(settings(on_disk, "MAKO_RAFT_DURABILITY", "memory").data_dir.is_some());
+        for (name, value) in [("MAKO_RAFT_BOOTSTRAP", "manual"), ("MAKO_RAFT_TLS_MODE", "off")] {
+            assert_ne!(settings(two(), name, value), two().build().unwrap().settings, "{name}");
+        }
+        assert_eq!(settings(two(), "MAKO_RAFT_TICK_MS", "7"), two().build().unwrap().settings);
+        let error = build(two(), "MAKO_RAFT_DATA_DIR", "").unwrap_err().to_string();
+        assert!(error.starts_with("environment: MAKO_RAFT_DATA_DIR: empty"), "{error}");
     }
 
     #[test]

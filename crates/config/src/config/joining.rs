@@ -35,7 +35,7 @@ const DATA_DIR: &str = "data_dir";
 const REQUIREMENTS: [Requirement; 4] = [
     Requirement {
         name: DATA_DIR,
-        is_met: |it| it.settings.data_dir.is_some() || it.arguments.data_dir.is_some(),
+        is_met: |it| it.data_dir().is_some(),
         remedy: "raft.data_dir (a voter without one can lose acknowledged logs in a power cut)",
     },
     Requirement {
@@ -146,25 +146,18 @@ pub(super) fn inherit(sections: &mut Sections, environment: &dyn Fn(&str) -> Opt
     }
 }
 
-/// Checks a starting process against the requirements in its files, and returns a warning.
+/// Checks a starting process against the requirements in its files.
 ///
 /// This is not part of reading the files, because a program may complete the configuration later.
 ///
 /// # Errors
-/// What the process lacks, if it depends on the inherited name. Any other process could join with the
-/// output of earlier releases, and therefore only gets the warning.
-pub fn check(configuration: &Configuration) -> Result<Option<String>, ConfigError> {
+/// What the process lacks.
+pub fn check(configuration: &Configuration) -> Result<(), ConfigError> {
     let files = &configuration.arguments.files;
     // The builder has checked its text, and a program may delete its files after it has read them.
     let sections = (*files != [builder::SOURCE]).then(|| Sections::read(files));
-    let Some(Ok(sections)) = sections else { return Ok(None) };
-    let inherits_name = sections.raft_defaults.contains_key("shard_name")
-        && !sections.raft.contains_key("shard_name")
-        && std::env::var_os("MAKO_RAFT_SHARD_NAME").is_none();
-    match check_requirements(&sections, configuration) {
-        Err(lack) if !inherits_name => Ok(Some(lack.to_string())),
-        checked => checked.map(|()| None),
-    }
+    let Some(Ok(sections)) = sections else { return Ok(()) };
+    check_requirements(&sections, configuration)
 }
 
 pub(super) fn check_requirements(
@@ -207,7 +200,7 @@ mod tests {
         members::render(&member.topology.member_table()) + &render(&member)
     }
 
-    fn start(texts: &[&str]) -> (Settings, Result<Option<String>, ConfigError>) {
+    fn start(texts: &[&str]) -> (Settings, Result<(), ConfigError>) {
         let directory = tempfile::tempdir().unwrap();
         let mut files = Vec::new();
         for (number, text) in texts.iter().enumerate() {
@@ -240,18 +233,16 @@ mod tests {
     }
 
     #[test]
-    fn the_text_of_a_shard_without_a_name_still_starts_a_process_by_itself() {
+    fn the_requirements_also_hold_in_a_shard_without_a_name() {
         let text = text_of(Builder::new("a").data_dir("/a"));
-        assert!(start(&[&text]).1.unwrap().unwrap().contains("raft.data_dir"));
+        assert!(start(&[&text]).1.unwrap_err().to_string().contains("raft.data_dir"));
     }
 
     #[test]
-    fn a_release_that_does_not_know_the_section_accepts_the_text_and_the_description() {
+    fn a_release_that_does_not_know_the_section_accepts_the_description() {
         let as_unknown =
             |text: &str| Sections::of_text("", &text.replace(SECTION, "other")).unwrap();
         let member = Builder::new("a").set("bootstrap", "manual").data_dir("/a");
-        assert!(as_unknown(&text_of(member.clone())).misplaced_bootstrap.is_none());
-
         let member = member.member("a", "127.0.0.1:1").build().unwrap();
         let description = crate::config::description::render(&member);
         assert_eq!(as_unknown(&description).warnings, [""; 0]);
@@ -266,10 +257,8 @@ mod tests {
         assert!(error.contains("raft.data_dir") && error.contains("raft.tls.cert"), "{error}");
         let tls = "raft: {tls: {ca: a, cert: b, key: c}}\n";
         assert!(start(&[&text, tls]).1.is_err());
-        assert_eq!(start(&[&text, tls, "raft: {data_dir: /b}\n"]).1.unwrap(), None);
-        assert_eq!(start(&[&text, "raft_defaults: {requires: []}\n"]).1.unwrap(), None);
-        let warning = start(&[&text, tls, "raft: {shard_name: x}\n"]).1.unwrap().unwrap();
-        assert!(warning.contains("raft.data_dir") && !warning.contains("raft.tls"), "{warning}");
+        start(&[&text, tls, "raft: {data_dir: /b}\n"]).1.unwrap();
+        start(&[&text, "raft_defaults: {requires: []}\n"]).1.unwrap();
 
         let build = |name| Builder::new(name).members_yaml(&text).tls("a", "b", "c").build();
         assert!(build("b").unwrap_err().to_string().contains("raft.data_dir"));

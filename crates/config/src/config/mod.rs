@@ -35,7 +35,9 @@ use std::path::PathBuf;
 pub use arguments::Arguments;
 pub use builder::Builder;
 pub use error::{ConfigError, Place};
-pub use settings::{mistyped_variables, Settings};
+#[doc(hidden)]
+pub use misplaced::check_variables;
+pub use settings::Settings;
 pub use topology::Topology;
 
 use sections::Sections;
@@ -170,7 +172,7 @@ fn configure(
         topology => (topology?, None),
     };
     let (mut topology, odd) = topology;
-    misplaced::check(&sections, &topology)?;
+    misplaced::check_names(&sections, &topology)?;
     warnings.extend(odd);
     warnings.extend(mode::warnings(&sections.mode));
     let embedded = members::embedded(&sections)?;
@@ -188,7 +190,6 @@ fn configure(
         }
         _ => {}
     }
-    misplaced::check_bootstrap(&sections, settings.bootstrap)?;
     if let Some(replication) = arguments.replication.as_deref().filter(|name| !name.eq_ignore_ascii_case("raft")) {
         let replication = error::quoted(replication);
         warnings.push(format!("command line: --replication: {replication} is ignored; this library replicates over raft"));

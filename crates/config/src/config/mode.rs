@@ -12,9 +12,7 @@ pub(super) fn warnings(mode: &Table) -> Vec<String> {
     let mut warnings = Vec::new();
     for (key, given) in mode {
         let place = given.place();
-        if let Some(warning) = super::misplaced::warning(&place, "mode.", key) {
-            warnings.push(warning);
-        } else if !KNOWN.contains(&key.as_str()) {
+        if !KNOWN.contains(&key.as_str()) {
             let near = nearest(key, KNOWN).unwrap_or_default();
             let key = super::error::quoted(key);
             warnings.push(format!("{place}: unknown key {key} in mode is ignored; the closest match is {near}"));

@@ -12,7 +12,12 @@ pub(super) fn nearest<'a>(typed: &str, candidates: impl IntoIterator<Item = &'a 
 /// Whether `typed` is so near to `known` that it was most likely meant.
 pub(super) fn is_slip(typed: &str, known: &str) -> bool {
     const SLIPS_MAX: usize = 3;
-    typed.len().abs_diff(known.len()) <= SLIPS_MAX && edits(&typed.chars().collect::<Vec<_>>(), known) <= SLIPS_MAX
+    is_within(SLIPS_MAX, typed, known)
+}
+
+/// Whether at most `limit` edits turn `typed` into `known`.
+pub(super) fn is_within(limit: usize, typed: &str, known: &str) -> bool {
+    typed.len().abs_diff(known.len()) <= limit && edits(&typed.chars().collect::<Vec<_>>(), known) <= limit
 }
 
 /// Insertions, deletions and replacements that turn one into the other (Levenshtein), a row at a time.

@@ -67,8 +67,6 @@ pub(super) struct Sections {
     pub(super) membership: Table,
     /// What is odd and ignored.
     pub(super) warnings: Vec<String>,
-    /// Where `bootstrap: manual` stands in a place that is ignored.
-    pub(super) misplaced_bootstrap: Option<Place>,
 }
 
 impl Sections {
@@ -90,7 +88,9 @@ impl Sections {
     fn add(&mut self, name: &str, entries: Vec<Entry>) -> Result<(), ConfigError> {
         let file: Rc<str> = Rc::from(name);
         for entry in entries {
-            self.note_misplaced_bootstrap(&file, &entry);
+            if ["site", "mode"].iter().chain(&IGNORED).any(|name| *name == entry.key) {
+                misplaced::check_section(name, &entry)?;
+            }
             match entry.key.as_str() {
                 "site" => self.site(&file, &entry)?,
                 "process" => merge(&mut self.process, &file, &entry)?,
@@ -99,10 +99,11 @@ impl Sections {
                 "raft" => merge(&mut self.raft, &file, &entry)?,
                 joining::SECTION => merge(&mut self.raft_defaults, &file, &entry)?,
                 "membership" => merge(&mut self.membership, &file, &entry)?,
-                // Ignoring it would leave the shard in plaintext.
-                "tls" => return Err(ConfigError::new(Place::line(&file, entry.line), "tls", "a top-level section", "it indented below raft")),
-                ignored if IGNORED.contains(&ignored) => self.ignored(&file, &entry),
-                unknown => self.unknown(&file, entry.line, unknown, "", &[&READ[..], &IGNORED[..]].concat()),
+                ignored if IGNORED.contains(&ignored) => {}
+                unknown => {
+                    misplaced::check_top_level(name, &entry)?;
+                    self.unknown(&file, entry.line, unknown, "", &[&READ[..], &IGNORED[..]].concat());
+                }
             }
         }
         Ok(())
@@ -136,29 +137,8 @@ impl Sections {
         Ok(())
     }
 
-    /// Looks at a top-level entry, and at its keys unless it is a section that may have that key.
-    fn note_misplaced_bootstrap(&mut self, file: &str, section: &Entry) {
-        let inner = match &section.value.value {
-            Value::Mapping(entries) if !["raft", "mode", joining::SECTION].contains(&section.key.as_str()) => &entries[..],
-            _ => &[],
-        };
-        if let Some(entry) = inner.iter().chain([section]).find(|it| misplaced::is_manual_bootstrap(&it.key, &it.value.value)) {
-            self.misplaced_bootstrap = Some(Place::line(file, entry.line));
-        }
-    }
-
-    fn ignored(&mut self, file: &str, section: &Entry) {
-        let Value::Mapping(entries) = &section.value.value else { return };
-        let prefix = format!("{}.", section.key);
-        let warning = |entry: &Entry| misplaced::warning(&Place::line(file, entry.line), &prefix, &entry.key);
-        self.warnings.extend(entries.iter().filter_map(warning));
-    }
-
     fn unknown(&mut self, file: &str, line: usize, key: &str, prefix: &str, known: &[&str]) {
         let place = Place::line(file, line);
-        if let Some(warning) = misplaced::warning(&place, prefix, key) {
-            return self.warnings.push(warning);
-        }
         let near = nearest(key, known.iter().copied()).unwrap_or_default();
         let key = quoted(key);
         self.warnings.push(format!("{place}: unknown section {key} is ignored; the closest match is {prefix}{near}"));

@@ -101,6 +101,8 @@ pub struct StartConfig {
     pub is_named: bool,
     /// The files do not list this process, so its address in [`ReplicaConfig::members`] is made up.
     pub is_unlisted: bool,
+    /// The process is in memory only by default, so it does not become a voter of a shard on disk.
+    pub avoids_shards_on_disk: bool,
 }
 
 /// The members according to the shard's previous configuration files.

@@ -135,6 +135,7 @@ impl StatefulSet<'_> {
         let file = self.directory().join("shard.yml");
         let text = fs::read_to_string(&file).unwrap();
         fs::write(file, text.replace("data_dir: /run/data/raft", "spill_dir: /run/data")).unwrap();
+        self.settings.insert("DURABILITY", "memory".to_owned());
         self.settings.insert("CONTROL_SOCKET", "/run/data/control.sock".to_owned());
         self.settings.insert("STATE_DIR", "/run/data".to_owned());
     }

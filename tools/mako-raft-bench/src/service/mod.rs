@@ -136,6 +136,8 @@ impl Replicas {
             command.arg("service-replica").arg(file).arg(name).args(load);
             if options.durable.is_some() {
                 command.env("MAKO_RAFT_DATA_DIR", file.with_file_name(name));
+            } else {
+                command.env("MAKO_RAFT_DURABILITY", "memory");
             }
             command
         };

@@ -91,6 +91,8 @@ impl FirstReplica {
 fn load(arguments: &NewShard) -> Result<Replicas, Unfinished> {
     let environment = |name: &str| match (name, &arguments.data_dir) {
         ("MAKO_RAFT_DATA_DIR", Some(directory)) => Some(Path::new(".").join(directory).into()),
+        // The directory takes precedence over `memory`.
+        ("MAKO_RAFT_DURABILITY", Some(_)) => None,
         _ => std::env::var_os(name),
     };
     let files = &arguments.files;

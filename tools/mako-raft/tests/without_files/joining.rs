@@ -72,31 +72,28 @@ fn a_process_without_the_name_is_told_so_and_the_status_knows_that_it_runs() {
 
 #[test]
 fn voters_without_a_data_directory_are_named_and_the_exit_status_stays() {
-    with_lines(|| {
-        let layout = Layout::new();
-        let a = found(&layout);
-        let b = start(with_table(&layout, "b", &a).shard_name(&layout.host));
-        until(&layout, 0, "member add -f a c HOST:7003", "");
-        let c = start(with_table(&layout, "c", &a).shard_name(&layout.host));
-        let warning = "b, c vote without a data directory, unlike a. A power cut can lose";
-        until(&layout, 0, "status -f a", warning);
-        until(&layout, 0, "status -f a --json", r#""in_memory":["b","c"],"on_disk":["a"]"#);
-        eventually(|| (c.report().health == Health::Degraded).then_some(()).ok_or("not degraded"));
-        LINES.wait(Warn, "this process votes without a data directory", 2);
-        for (page, part) in
-            [("metrics", "mako_raft_voter_in_memory{process=\"c\"} 1"), ("text", warning)]
-        {
-            eventually(|| {
-                let mut stream = TcpStream::connect((layout.host.as_str(), 8001)).unwrap();
-                stream
-                    .write_all(format!("GET /{page} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes())
-                    .unwrap();
-                let text = std::io::read_to_string(stream).unwrap_or_default();
-                text.contains(part).then_some(()).ok_or(text)
-            });
-        }
-        shut_down([&a, &b, &c]);
-    });
+    let layout = Layout::new();
+    let a = found(&layout);
+    let b = start(with_table(&layout, "b", &a).shard_name(&layout.host));
+    until(&layout, 0, "member add -f a c HOST:7003", "");
+    let c = start(with_table(&layout, "c", &a).shard_name(&layout.host));
+    let warning = "b, c vote without a data directory, unlike a. A power cut can lose";
+    until(&layout, 0, "status -f a", warning);
+    until(&layout, 0, "status -f a --json", r#""in_memory":["b","c"],"on_disk":["a"]"#);
+    eventually(|| (c.report().health == Health::Degraded).then_some(()).ok_or("not degraded"));
+    for (page, part) in
+        [("metrics", "mako_raft_voter_in_memory{process=\"c\"} 1"), ("text", warning)]
+    {
+        eventually(|| {
+            let mut stream = TcpStream::connect((layout.host.as_str(), 8001)).unwrap();
+            stream
+                .write_all(format!("GET /{page} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes())
+                .unwrap();
+            let text = std::io::read_to_string(stream).unwrap_or_default();
+            text.contains(part).then_some(()).ok_or(text)
+        });
+    }
+    shut_down([&a, &b, &c]);
 }
 
 #[test]

@@ -49,6 +49,9 @@ pub(super) enum Kind {
     LevelMax,
 }
 
+/// Begins the name of each setting's variable.
+pub(in crate::config) const VARIABLE_PREFIX: &str = "MAKO_RAFT_";
+
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
@@ -265,15 +268,15 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "data_dir",
         default: "",
-        about: "The directory for the durable Raft log and snapshots. Without it, the Raft log is kept in memory only. `-r` \
-                overrides it.",
+        about: "The directory for the Raft log and the snapshots: see [disk or memory](#disk-or-memory). `-r` overrides it.",
         kind: Kind::Directory { field: |settings| &mut settings.data_dir },
     },
     Key {
         name: "durability",
         default: "fsync",
-        about: "When an entry counts as written to `data_dir`. `fsync` waits for the disk, and survives a power failure. `os` \
-                waits only for the operating system, and survives only a crash of the process.",
+        about: "When an entry counts as written. `fsync` waits for the disk, and survives a power failure. `os` \
+                waits only for the operating system, and survives only a crash of the process. `memory` uses no \
+                directory, and loses all data when the shard stops.",
         kind: Kind::Durability,
     },
     Key {
@@ -402,7 +405,7 @@ pub const KEYS: &[Key] = &[
 impl Key {
     /// Its environment variable, which wins over the files: `MAKO_RAFT_TICK_MS`.
     pub fn variable(&self) -> String {
-        format!("MAKO_RAFT_{}", self.name.to_ascii_uppercase().replace('.', "_"))
+        format!("{VARIABLE_PREFIX}{}", self.name.to_ascii_uppercase().replace('.', "_"))
     }
 
     /// What its value may be: type, unit and range, as messages and the page say it.
@@ -419,7 +422,7 @@ impl Key {
             Kind::Directory { .. } => "the path of a directory".to_owned(),
             Kind::ShardName => crate::types::members::ShardName::RULE.to_owned(),
             Kind::Bootstrap => "auto or manual".to_owned(),
-            Kind::Durability => "fsync or os".to_owned(),
+            Kind::Durability => "fsync, os or memory".to_owned(),
             Kind::Compression => "off, lz4 or zstd".to_owned(),
             Kind::File { .. } => "the path of a file, in which {process} stands for the process name".to_owned(),
             Kind::TlsMode => "required, optional or off".to_owned(),

@@ -2,6 +2,7 @@
 //! one table, in `keys.rs`.
 
 mod keys;
+mod storage;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -13,11 +14,14 @@ use std::path::{Path, PathBuf};
 
 #[doc(hidden)]
 pub use keys::{markdown_table, Key, KEYS};
+pub(super) use keys::VARIABLE_PREFIX;
+#[doc(hidden)]
+pub use storage::WithoutChoice;
 pub use tls::TlsSettings;
 pub(super) use values::NO_TILDE;
 
 use super::error::quoted;
-use super::nearest::{is_slip, nearest};
+use super::nearest::nearest;
 use super::sections::Table;
 use super::topology::Topology;
 use super::yaml;
@@ -116,10 +120,13 @@ pub struct Settings {
     pub state_dir: Option<PathBuf>,
     /// The limit for spilled entries; 0 turns spilling off.
     pub spill_bytes: u64,
-    /// Where durable logs live; `None` keeps the log in memory only.
+    /// The directory for the Raft log and the snapshots.
     pub data_dir: Option<PathBuf>,
     /// What a durable log waits for before it is acknowledged.
     pub durability: Durability,
+    /// `data_dir`, or a `durability` other than `memory`, was given.
+    #[doc(hidden)]
+    pub asks_for_disk: bool,
     /// Where the process listens, with a port where one is given; empty: at its own host's addresses.
     pub listen: Places,
     /// Where the status endpoint listens; empty: nowhere; `None`: where the process does.
@@ -225,6 +232,8 @@ pub enum Durability {
     Fsync,
     /// Acknowledged once the operating system has it: survives the death of the process only.
     Os,
+    /// Acknowledged once it is in memory. The shard loses its data when all its replicas have stopped.
+    Memory,
 }
 
 impl Default for Settings {
@@ -268,6 +277,7 @@ impl Default for Settings {
             data_dir: None,
             bootstrap: BootstrapMode::Auto,
             durability: Durability::Fsync,
+            asks_for_disk: false,
             listen: Vec::new(),
             status_listen: None,
             status_text: true,
@@ -285,18 +295,6 @@ impl Default for Settings {
         }
         settings
     }
-}
-
-/// A warning for each of a process's environment variables that is no setting and was most likely meant as one. Others with
-/// the prefix may be the host's own.
-#[doc(hidden)]
-pub fn mistyped_variables(names: impl Iterator<Item = String>) -> impl Iterator<Item = String> {
-    let known: Vec<String> = KEYS.iter().map(Key::variable).collect();
-    names.filter(|name| name.to_ascii_uppercase().starts_with("MAKO_RAFT_")).filter_map(move |name| {
-        let near = nearest(&name, known.iter().map(String::as_str))?;
-        let is_mistyped = name != near && is_slip(&name.to_ascii_uppercase(), near);
-        is_mistyped.then(|| format!("environment: {name} is not a setting and is ignored; the closest match is {near}"))
-    })
 }
 
 impl Settings {
@@ -327,9 +325,7 @@ impl Settings {
         settings.read_section(&tls::flatten(section)?, topology, &mut given)?;
         settings.read_environment(environment, topology, &mut given)?;
         let mut warnings = Vec::new();
-        if let Some(directory) = &arguments.data_dir {
-            settings.data_dir = Some(directory.clone());
-        }
+        storage::settle(&mut settings, &given, arguments.data_dir.as_deref())?;
         if let Some(groups) = &arguments.raft_groups {
             match groups.to_ascii_lowercase().as_str() {
                 "single" | "shard" => {}
@@ -401,6 +397,10 @@ impl Settings {
             let text = value.into_string().map_err(|odd| {
                 refused(None, format!("{}, which is not UTF-8", quoted(&odd.to_string_lossy())), key.allowed())
             })?;
+            // It would cancel the file's value, and is what a script leaves of an undefined variable.
+            if text.trim().is_empty() {
+                return Err(refused(None, "empty".to_owned(), format!("{}; or unset the variable", key.allowed())));
+            }
             // The one key with a structure; the others take their text as it is, so that a path needs no quotes.
             let node = match key.kind {
                 Kind::ElectionCodes => {

@@ -58,6 +58,7 @@ fn the_defaults_are_those_of_the_contract() {
         data_dir: None,
         bootstrap: super::BootstrapMode::Auto,
         durability: Durability::Fsync,
+        asks_for_disk: false,
         tls: super::TlsSettings::default(),
         listen: Vec::new(),
         status_listen: None,
@@ -123,6 +124,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         data_dir: Some(PathBuf::from("/var/lib/a shard")),
         bootstrap: super::BootstrapMode::Manual,
         durability: Durability::Os,
+        asks_for_disk: true,
         tls: super::TlsSettings {
             ca: Some("/ca".into()),
             cert: Some("/cert".into()),
@@ -172,14 +174,11 @@ fn the_status_endpoint_can_be_turned_off() {
 }
 
 #[test]
-fn a_mistyped_environment_variable_is_named_with_the_setting_that_was_meant_and_the_hosts_own_are_not() {
-    let names = ["MAKO_RAFT_TICKMS", "MAKO_RAFT_TICK_MS", "mako_raft_listen", "MAKO_RAFT_CARGO", "MAKO_RAFT_TESTS", "HOME"];
-    let warnings: Vec<String> = super::mistyped_variables(names.map(String::from).into_iter()).collect();
-    let ignored = |name, near| format!("environment: {name} is not a setting and is ignored; the closest match is {near}");
-    assert_eq!(
-        warnings,
-        [ignored("MAKO_RAFT_TICKMS", "MAKO_RAFT_TICK_MS"), ignored("mako_raft_listen", "MAKO_RAFT_LISTEN")]
-    );
+fn an_empty_variable_is_refused() {
+    for (key, value) in KEYS.iter().flat_map(|key| [(key, ""), (key, " ")]) {
+        let message = with("").variable(&key.variable(), value).load(&[]).unwrap_err();
+        assert!(message.starts_with(&format!("environment: {}: empty; expected ", key.variable())), "{message}");
+    }
 }
 
 #[test]
@@ -193,7 +192,7 @@ fn an_environment_variable_wins_over_the_file() {
             s.election_codes == ElectionCodes { first: None, gained: Some(0), lost: Some(0) }
         }),
         ("MAKO_RAFT_DATA_DIR", "/b: c", |s| s.data_dir == Some(PathBuf::from("/b: c"))),
-        ("MAKO_RAFT_DATA_DIR", "", |s| s.data_dir.is_none()),
+        ("MAKO_RAFT_DURABILITY", "memory", |s| s.data_dir.is_none()),
         ("MAKO_RAFT_CONTROL_PORT", "9200", |s| s.control_port == Some(9_200)),
         ("MAKO_RAFT_CONTROL_SOCKET", "Off", |s| s.control_socket == Some(ControlPlace::Off)),
     ];
@@ -332,7 +331,7 @@ fn mistakes_in_the_section_are_refused_with_line_key_and_what_would_be_right() {
             "  preferred_leader: ~\n",
             "a.yml:8: raft.preferred_leader: nothing; expected designated, none, or the name of a voting site".into(),
         ),
-        ("  durability: yes\n", "a.yml:8: raft.durability: \"yes\"; expected fsync or os".into()),
+        ("  durability: yes\n", "a.yml:8: raft.durability: \"yes\"; expected fsync, os or memory".into()),
         (
             "  data_dir: ~/logs\n",
             "a.yml:8: raft.data_dir: \"~/logs\"; expected the full path, or ./~ for a directory of that name".into(),

@@ -95,6 +95,7 @@ pub(super) fn set(
             settings.durability = match word(node).as_deref() {
                 Some("fsync") => Durability::Fsync,
                 Some("os") => Durability::Os,
+                Some("memory") => Durability::Memory,
                 _ => return Err(refused()),
             }
         }

@@ -236,3 +236,12 @@ pub fn foreign(
         );
     (severity, text)
 }
+
+/// Why a process that is in memory by default does not join.
+pub fn needs_disk(peer: ProcessId) -> String {
+    format!(
+        "this process has no data directory, but the voter {peer} has one, so a power cut could \
+         lose acknowledged logs. Start it with raft.data_dir, MAKO_RAFT_DATA_DIR or -r, or set \
+         raft.durability: memory to vote without one"
+    )
+}

@@ -19,14 +19,6 @@ impl Replica {
         voters.into_iter().map(|voter| (voter, has_disk(voter))).collect()
     }
 
-    /// This replica votes without a data directory, while a connected voter has one.
-    pub fn lacks_disk(&self) -> bool {
-        let mut voters = self.peers.connected().filter(|(it, _)| self.config.voters.contains(it));
-        !self.config.durable
-            && self.node().is_some_and(Node::is_voter)
-            && voters.any(|(_, peer)| peer.observations().is_some_and(|it| it.has_disk))
-    }
-
     /// What this replica reports about itself.
     pub(super) fn health(&self) -> Health {
         let (policy, view) = (self.policy(), self.snapshot_view());

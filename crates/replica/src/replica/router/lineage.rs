@@ -184,6 +184,9 @@ impl Replica {
             let history = standing.observations.as_ref().map(|it| it.history.clone());
             return self.introduced(from, Introduction { standing, table: None, history });
         }
+        if self.would_vote_without_disk(from, &standing) {
+            return self.stop(notices::needs_disk(from));
+        }
         let Some(peer) = self.peers.connected_mut(from) else { return };
         let is_first = peer.standing.replace(standing.clone()).is_none();
         peer.declarations = Declarations::of(&standing);
@@ -203,6 +206,14 @@ impl Replica {
         if let Some(id) = named.filter(|&id| self.accepts_seat(from, &theirs, id)) {
             self.join(theirs, id);
         }
+    }
+
+    /// A member stays, because a shard in memory gets its data directories one replica at a time.
+    fn would_vote_without_disk(&self, peer: ProcessId, standing: &Standing) -> bool {
+        self.config.start.avoids_shards_on_disk
+            && self.node().is_none_or(Node::is_blank)
+            && [self.config.me, peer].iter().all(|process| self.config.voters.contains(process))
+            && standing.observations.as_ref().is_some_and(|seen| seen.has_disk)
     }
 
     /// A leader, or the proposer of the lineage, offers this incarnation a seat.
