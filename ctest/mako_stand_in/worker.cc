@@ -102,6 +102,17 @@ void an_insert_revives_a_deleted_row(Database& database, Worker& worker, Table& 
   CHECK(stand_in::stored_rows(table) == 1 && insert("third") == "third");
 }
 
+void makos_interface_refuses_what_its_logs_would_truncate(Database& database, Table& table) {
+  str_arena arena;
+  void* const transaction = database.new_txn(0, arena, nullptr);
+  const std::string value = mako::Encode(std::string(1 << 16, 'x'));
+  const std::string key(1'025, 'k');
+  CHECK(throws<std::invalid_argument>([&] { table.put(transaction, "a", value); }, "65,535"));
+  CHECK(throws<std::invalid_argument>([&] { table.insert(transaction, "a", value); }));
+  CHECK(throws<std::invalid_argument>([&] { table.put(transaction, key, mako::Encode("v")); }));
+  CHECK(database.commit_txn(transaction) && stand_in::stored_rows(table) == 0);
+}
+
 void conflicts_are_retried_with_pauses_until_the_deadline(Worker& worker) {
   int attempts = 0;
   const auto conflict_until = [&](int last) {
@@ -218,6 +229,7 @@ void run_tests(Database& database, const std::string& process) {
   workers_wait_while_too_much_is_pending(database, worker, unused_table());
   updates_leave_no_versions_and_no_keys_behind(worker, unused_table());
   an_insert_revives_a_deleted_row(database, worker, unused_table());
+  makos_interface_refuses_what_its_logs_would_truncate(database, unused_table());
   conflicts_are_retried_with_pauses_until_the_deadline(worker);
   a_function_that_throws_has_a_receipt_for_its_reads(database, worker, unused_table());
   scans::a_scan_keeps_to_its_bounds_and_its_limit(worker, unused_table());

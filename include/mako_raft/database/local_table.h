@@ -34,6 +34,7 @@ class LocalTable : public mbta_ordered_index {
   }
 
   const char* put(void*, lcdf::Str key, const std::string& value) override {
+    check_sizes(key, value);
     write([&] {
       if (StoredRow* const row = tree_.find(view_of(key))) return update(row, view_of(key), value);
       if (!tree_.add_insert(view_of(key), value)) conflict();
@@ -43,6 +44,7 @@ class LocalTable : public mbta_ordered_index {
 
   // It does not replace a value.
   const char* insert(void*, lcdf::Str key, const std::string& value) override {
+    check_sizes(key, value);
     write([&] {
       if (tree_.add_insert(view_of(key), value)) return;
       // Mako now validates that the row stays as it is.
@@ -105,6 +107,13 @@ class LocalTable : public mbta_ordered_index {
   [[noreturn]] static void conflict() {
     Sto::silent_abort();
     throw abstract_db::abstract_abort_exception();
+  }
+
+  // Mako's logs have 16 bits for a length, so the followers would get a truncated value.
+  static void check_sizes(const lcdf::Str& key, const std::string& value) {
+    if (view_of(key).size() > kMaxKeyBytes || value.size() > UINT16_MAX) {
+      throw std::invalid_argument("a key can have 1,024 bytes, and an encoded value 65,535");
+    }
   }
 
   // A transaction that has been aborted no longer keeps Masstree from freeing rows.
