@@ -4,6 +4,8 @@
 //!
 //!     kv a data/a a=127.0.0.1:7001 b=127.0.0.1:7002 c=127.0.0.1:7003
 //!
+//! Members on other machines need `Builder::tls`, or `MAKO_RAFT_TLS_MODE=off` on a trusted network.
+//!
 //! Then type commands: `set KEY VALUE` or `append KEY TEXT` on the leader, and `get KEY`, `snapshot`,
 //! `lead NAME` or `status` on any replica. A write that fails prints a `request` command, which can
 //! be repeated safely on any later leader. The end of the input shuts the replica down.

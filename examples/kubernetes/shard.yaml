@@ -23,6 +23,10 @@ data:
       listen: "*"
       preferred_leader: none
       busy_poll_us: 0
+      tls:
+        ca: /certs/ca.pem
+        cert: /certs/{process}.pem
+        key: /certs/{process}.key
 ---
 # Gives each pod a DNS record, which its peers need before it can become ready.
 apiVersion: v1
@@ -132,6 +136,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /etc/mako-raft, readOnly: true}
+            - {name: certs, mountPath: /certs, readOnly: true}
         # A pod has only one readiness, so the service for the leader selects by a label instead.
         - name: label
           image: mako-raft-service:1
@@ -164,6 +169,8 @@ spec:
       volumes:
         - name: config
           configMap: {name: db}
+        - name: certs
+          secret: {secretName: db-certs, defaultMode: 0440}
   volumeClaimTemplates:
     - metadata:
         name: data

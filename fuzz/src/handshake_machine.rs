@@ -111,7 +111,7 @@ fn policy(settings: u8) -> Policy {
     };
     let tls = [TlsMode::Off, TlsMode::Optional, TlsMode::Required][usize::from(settings & 3) % 3];
     let role = if settings & 16 == 0 { Role::Control } else { Role::Single };
-    Policy { identity, name, tls, role, timeout_ms: 2_000, claim_ms: 300 }
+    Policy { identity, name, tls, is_local_only: false, role, timeout_ms: 2_000, claim_ms: 300 }
 }
 
 /// The peer's greeting and its name tag, in the order in which it would send them.

@@ -76,6 +76,8 @@ pub struct RuntimeConfig {
     pub listen: (String, u16),
     /// See [`TransportConfig::listen_on`].
     pub listen_on: Vec<(String, u16)>,
+    /// See [`TransportConfig::is_local_only`].
+    pub is_local_only: bool,
     /// All other processes.
     pub peers: Vec<PeerAddress>,
     /// The groups that this process belongs to.
@@ -146,6 +148,7 @@ impl RuntimeConfig {
             levels: self.levels,
             listen: self.listen.clone(),
             listen_on: self.listen_on.clone(),
+            is_local_only: self.is_local_only,
             peers: self.peers.clone(),
             limits,
             seed: self.seed,

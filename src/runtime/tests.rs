@@ -44,6 +44,7 @@ pub(super) fn config(data: &Path) -> RuntimeConfig {
         // Nobody has to find it.
         listen: ("127.0.0.1".into(), 0),
         listen_on: Vec::new(),
+        is_local_only: true,
         peers: Vec::new(),
         groups: vec![group],
         campaign_at_start: true,

@@ -8,7 +8,7 @@ use crate::config::topology::Process;
 use crate::config::Configuration;
 use crate::runtime::TlsConfig;
 use crate::tls::{Tls, TlsError};
-use crate::types::tls::{Subject, TlsFiles, TlsMode};
+use crate::types::tls::{Subject, TlsFiles};
 
 /// The files for this name, or `None` if the shard uses no TLS. The paths are absolute, because
 /// the host may change its working directory before they are read again.
@@ -44,22 +44,4 @@ pub(super) fn load(configuration: &Configuration) -> Result<Option<TlsConfig>, T
         Arc::new(Tls::load_for_cluster(files, cluster_ca, subject(configuration, me), overlap)?);
     let (mode, process) = (configuration.settings.tls.peer_mode(), me.name.clone());
     Ok(Some(TlsConfig { certificates, mode, process }))
-}
-
-/// A warning if other machines can connect as a replica without a certificate.
-pub fn plaintext_warning(configuration: &Configuration) -> Option<&'static str> {
-    let processes = &configuration.topology.processes;
-    let is_exposed =
-        processes.len() > 1 && !processes.iter().all(|it| it.host_address().is_loopback());
-    match configuration.settings.tls.peer_mode() {
-        TlsMode::Off if is_exposed => Some(
-            "replication is neither authenticated nor encrypted: anyone who can reach this port can \
-             act as a replica. Run `mako-raft certs` and set raft.tls; see docs/security.md",
-        ),
-        TlsMode::Optional => Some(
-            "raft.tls.mode is optional, so peers without a certificate are still accepted; set it \
-             to required when all replicas have TLS",
-        ),
-        _ => None,
-    }
 }

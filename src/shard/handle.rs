@@ -72,6 +72,7 @@ pub struct Status {
 ///     .member("b", "10.0.0.2:7000")
 ///     .member("c", "10.0.0.3:7000")
 ///     .data_dir("/var/lib/counter")
+///     .tls("certs/ca.pem", "certs/a.pem", "certs/a.key")
 ///     .build()?;
 /// let shard = Shard::start(configuration, Arc::new(Counter))?;
 /// let applied = shard.submit(0, b"increment")?.wait()?;
@@ -530,11 +531,15 @@ impl Shard {
     /// and a change may be repeated.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the change would cost the quorum or the last usable database, and
-    /// [`Error::Unfinished`] after `timeout`.
+    /// [`Error::Refused`] if the change would cost the quorum or the last usable database, or needs
+    /// certificates that this replica lacks. [`Error::Unfinished`] after `timeout`.
     pub fn change_members(&self, change: MemberChange, timeout: Duration) -> Result<(), Error> {
         let request = MemberRequest { id: run_id::random(), change };
-        let check = || crate::config::members::check(&request.change).map_err(Error::Invalid);
+        let check = || {
+            crate::config::members::check(&request.change).map_err(Error::Invalid)?;
+            super::plaintext::check_change(&self.instance.configuration(), &request.change)
+                .map_err(Error::Refused)
+        };
         self.poll(&request.change.to_string(), timeout, check, || {
             let runtime = &self.instance.runtime;
             let verdict = runtime.change_members(request.clone());

@@ -21,7 +21,7 @@ use crate::types::cluster::Listing;
 
 use super::last_backup::LastBackup;
 use super::live_configuration::LiveConfiguration;
-use super::{certificates, run_id, runtime_config, Error};
+use super::{certificates, plaintext, run_id, runtime_config, Error};
 
 /// The part of a replica that its handle shares with its status endpoint.
 pub(crate) struct Instance {
@@ -66,6 +66,7 @@ pub(crate) fn check_start(
     }
     config::check_variables()?;
     config::joining::check(configuration)?;
+    plaintext::check_start(configuration).map_err(Error::Invalid)?;
     Ok(configuration.check_storage(without_choice)?)
 }
 
@@ -92,7 +93,7 @@ impl Prepared {
     fn of_member(live: Arc<LiveConfiguration>) -> Result<Self, Error> {
         let prepared = Self::load(live)?;
         let _scope = prepared.live.names().enter();
-        if let Some(warning) = certificates::plaintext_warning(&prepared.live.get()) {
+        if let Some(warning) = plaintext::warning(&prepared.live.get()) {
             log::warn!("{warning}");
         }
         describe(&prepared.live.get(), &prepared.config);

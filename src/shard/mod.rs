@@ -9,6 +9,7 @@
 // - `launch.rs`: lets a handle work during that search
 // - `commands/`: the commands of the host and the operator
 // - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
+// - `plaintext.rs`: the addresses that a replica without certificates refuses
 // - `backup/`, `last_backup.rs`: backups for the command, for the host and for a cluster
 // - `live_configuration.rs`, `save_queue.rs`: the configuration as membership changes leave it
 // - `report/`: the types of the full status
@@ -32,6 +33,8 @@ mod live_configuration;
 mod memory_plan;
 mod own_files;
 mod pending;
+#[doc(hidden)]
+pub mod plaintext;
 mod receipts;
 pub mod report;
 mod run_id;

@@ -44,6 +44,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         former: configuration.former.as_ref().map(|former| former_files(former, me.id)),
         listen: (me.host.clone(), me.listen_port),
         listen_on: listen_on(configuration, me),
+        is_local_only: settings.tls.is_local_only(),
         peers: peers(topology),
         limits: Limits {
             state_bytes_per_s: settings.state_bytes_per_s,

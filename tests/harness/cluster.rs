@@ -199,6 +199,7 @@ impl Shard {
             former: None,
             listen: (address.host.clone(), address.port),
             listen_on: Vec::new(),
+            is_local_only: true,
             peers: self.peers.iter().filter(|peer| peer.id != ProcessId(me)).cloned().collect(),
             groups: vec![group],
             campaign_at_start: true,

@@ -22,6 +22,7 @@ fn transport(config: RuntimeConfig, poll: &mio::Poll) -> Transport {
         levels: config.levels,
         listen: config.listen,
         listen_on: Vec::new(),
+        is_local_only: true,
         peers: config.peers,
         limits: TransportLimits::default(),
         seed: 1,

@@ -92,6 +92,7 @@ impl Terminals {
             None => Command::new(program),
         };
         command.current_dir(&*self.directory).envs(self.variables.iter().cloned());
+        Network::allow_plaintext(&mut command, &self.path("shard.yml"));
         command
     }
 

@@ -6,7 +6,7 @@ use crate::config::description;
 use crate::replica::Replica;
 use crate::shard::backup::retained::Goal;
 use crate::shard::backup::{archive, Backups};
-use crate::shard::Instance;
+use crate::shard::{plaintext, Instance};
 
 use super::membership;
 use super::reply::Reply;
@@ -87,7 +87,10 @@ pub(in crate::shard) fn execute(
     }
     if let Some(request) = path.strip_prefix(membership::PREFIX) {
         return match membership::parse(request) {
-            Ok(request) => once_saved(instance.runtime.change_members(request).into(), instance),
+            Ok(request) => match plaintext::check_change(&instance.live.get(), &request.change) {
+                Ok(()) => once_saved(instance.runtime.change_members(request).into(), instance),
+                Err(reason) => Reply::Refused(reason),
+            },
             Err(reason) => Reply::Malformed(reason),
         };
     }

@@ -540,8 +540,8 @@ pub struct Certs {
     /// The directory for the files; by default, certs beside the first file of the shard, or certs-FILE if another shard has that
     #[arg(short, long, value_name = "DIRECTORY")]
     pub out: Option<PathBuf>,
-    /// How long the certificates are valid; a new CA is valid for at least ten years
-    #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=36_500))]
+    /// How long the certificates are valid; a new CA is valid for at least twenty years
+    #[arg(long, default_value_t = 1_826, value_parser = clap::value_parser!(u32).range(1..=36_500))]
     pub days: u32,
 }
 

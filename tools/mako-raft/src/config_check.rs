@@ -8,8 +8,8 @@ use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::settings::WithoutChoice;
 use mako_raft::config::topology::{Process, Role, Topology};
 use mako_raft::config::{self, settings::PreferredLeader, ConfigError, Configuration};
-use mako_raft::helper::certificates;
 use mako_raft::ids::Level;
+use mako_raft::shard::plaintext;
 use mako_raft::types::cluster::Place;
 
 use crate::arguments::Check;
@@ -109,9 +109,11 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
     let lacks =
         [config::joining::check(configuration), configuration.check_storage(WithoutChoice::Refuse)];
     conflicts.extend(lacks.into_iter().find_map(Result::err).map(|lack| lack.to_string()));
+    let refusal = plaintext::check_start(configuration).err();
+    conflicts.extend(refusal.map(|cause| format!("a replica would refuse to start: {cause}")));
     let warnings = [&configuration.warnings, &conflicts, &replicas.shared_hosts()];
     let warnings = warnings.into_iter().flatten().map(String::as_str);
-    warnings.chain(certificates::plaintext_warning(configuration)).for_each(|warning| {
+    warnings.chain(plaintext::warning(configuration)).for_each(|warning| {
         let _ = writeln!(text, "warning: {warning}");
     });
     Ok((text, cluster.map(|(_, place)| place)))

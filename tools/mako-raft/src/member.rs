@@ -8,7 +8,7 @@ use std::{fs, io};
 use mako_raft::config::members::{self, MemberChange, MemberRecord, MemberTable};
 use mako_raft::shard::commands::membership;
 use mako_raft::shard::report::{Replica, Report, TlsMode};
-use mako_raft::types::members::{MemberRequest, Verdict};
+use mako_raft::types::members::{HostAddress, MemberRequest, Verdict};
 
 use crate::arguments::{ChangeOptions, Member, MemberList};
 use crate::replicas::{best_status, Replicas};
@@ -194,9 +194,11 @@ fn report(
 fn needs(member: &MemberRecord, status: &Report) -> Option<String> {
     let has_disk = status.replica.as_ref().is_some_and(|it| it.disk_left.is_some());
     let has_tls = status.tls.as_ref().is_some_and(|it| it.mode != TlsMode::Off);
+    let is_local = HostAddress::parse(&member.address.host).is_loopback();
     let needs = [
         (has_disk && member.is_voter(), "a data directory of its own (raft.data_dir or -r)"),
         (has_tls, "a certificate (raft.tls)"),
+        (!has_tls && !is_local, "raft.tls.mode: off, unless all members are on loopback"),
         (status.cluster.is_some(), "the cluster file (raft.cluster)"),
     ];
     let needs: Vec<&str> = needs.iter().filter(|it| it.0).map(|it| it.1).collect();

@@ -14,6 +14,7 @@
 //! - `sanitizer.rs`: annotations for a host under ThreadSanitizer
 //! - `seccomp.rs`: refusing a system call, for the unit tests of several crates
 //! - `signals.rs`: the host's signal handlers, which run on the host's threads
+//! - `socket_owner.rs`: the user at the other end of a loopback connection
 //! - `tcp.rs`: the kernel's view of a connection
 //! - `termination.rs`: cleaning up when a signal ends the command
 
@@ -33,5 +34,6 @@ pub mod ramfs;
 pub mod sanitizer;
 pub mod seccomp;
 pub mod signals;
+pub mod socket_owner;
 pub mod tcp;
 pub mod termination;

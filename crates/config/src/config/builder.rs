@@ -42,6 +42,7 @@ const OPERATOR_KEYS: [&str; 4] = ["data_dir", "durability", "bootstrap", "tls.mo
 ///     .shard_name("production.orders")
 ///     .bootstrap(BootstrapMode::Manual)
 ///     .data_dir("/var/lib/orders")
+///     .tls("certs/ca.pem", "certs/b.pem", "certs/b.key")
 ///     .set("log_disk_bytes", "1 GiB")
 ///     .build()?;
 /// assert_eq!(configuration.settings.log_disk_bytes, 1 << 30);

@@ -7,9 +7,11 @@ use std::time::Duration;
 use mio::net::{TcpListener, TcpStream};
 use mio::Interest;
 
-use super::listening::{choose, listen, listen_also, own_places, Choice, Line};
+use super::listening::{choose, choose_loopback, listen, listen_also, own_places, Choice, Line};
+use super::local_only::owner_warning;
 use super::poller::{Poller, Source};
 use super::settings::{TransportConfig, TransportError};
+use super::NoticeLevel;
 use crate::sys::descriptors;
 use crate::types::members::HostAddress;
 
@@ -42,10 +44,19 @@ impl Listener {
         let ((host, port), former) =
             own_places(config.listen.clone(), former.and_then(|former| former.listen.clone()));
         let peers = Vec::from_iter(&config.peers);
-        let (Choice { addresses, line }, waited) = choose(&host, port, &config.listen_on, &peers)?;
+        let (Choice { addresses, line }, waited) = if config.is_local_only {
+            (choose_loopback(&host, port, &config.listen_on)?, Duration::ZERO)
+        } else {
+            choose(&host, port, &config.listen_on, &peers)?
+        };
         let (mut sockets, mut lines) = (listen(&addresses)?, Vec::from_iter(line));
         if let Some(former) = former {
-            sockets.extend(listen_also(former, &addresses, &mut lines));
+            sockets.extend(listen_also(former, &addresses, config.is_local_only, &mut lines));
+        }
+        if config.is_local_only
+            && let Some(Ok(address)) = sockets.first().map(TcpListener::local_addr)
+        {
+            lines.extend(owner_warning(address).map(|text| (NoticeLevel::Warning, text)));
         }
         let error = |cause| TransportError::Listen {
             address: HostAddress::parse(&host).with_port(port),

@@ -11,6 +11,7 @@ use mio::net::TcpListener;
 use rustix::io::Errno;
 use rustix::net::sockopt::ipv6_v6only;
 
+use super::local_only::is_loopback;
 use super::resolve::{literal, look_up, Resolved, Resolver};
 use super::settings::{PeerAddress, TransportError};
 use super::NoticeLevel;
@@ -65,6 +66,21 @@ pub fn choose(
     Ok((choice?, begun.elapsed()))
 }
 
+/// The same for a process that may listen only on loopback. It ignores any other addresses of a name.
+pub fn choose_loopback(host: &str, port: u16, listen_on: &[(String, u16)]) -> Result<Choice, TransportError> {
+    let (Choice { mut addresses, line }, _) = choose(host, port, listen_on, &[])?;
+    if addresses.iter().all(is_loopback) {
+        return Ok(Choice { addresses, line });
+    }
+    let refused = TransportError::NotLoopback(listed(&addresses));
+    addresses.retain(is_loopback);
+    if addresses.is_empty() {
+        return Err(refused);
+    }
+    let line = Some((NoticeLevel::Info, format!("listening only on {}", listed(&addresses))));
+    Ok(Choice { addresses, line })
+}
+
 /// The addresses of this machine that are meant by these hosts and ports.
 pub fn own_addresses(places: &[(String, u16)]) -> Result<Vec<SocketAddr>, TransportError> {
     let nobody = || None;
@@ -98,11 +114,12 @@ pub(super) fn own_places(present: Place, former: Option<Place>) -> (Place, Optio
 pub(super) fn listen_also(
     place: Place,
     addresses: &[SocketAddr],
+    is_local_only: bool,
     lines: &mut Vec<Line>,
 ) -> Vec<TcpListener> {
     let is_new = |address: &SocketAddr| {
         let all: Vec<SocketAddr> = addresses.iter().chain([address]).copied().collect();
-        !addresses.contains(address) && without_covered(&all).contains(address)
+        (!is_local_only || is_loopback(address)) && !addresses.contains(address) && without_covered(&all).contains(address)
     };
     let found = own_addresses(&[place]).map(|found| found.into_iter().filter(is_new).collect::<Vec<_>>());
     match found.and_then(|more| Ok((listen(&more)?, more))) {
@@ -313,10 +330,6 @@ fn unresolved(host: &str, cause: String) -> TransportError {
 fn listed(addresses: &[SocketAddr]) -> String {
     let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
     addresses.join(", ")
-}
-
-fn is_loopback(address: &SocketAddr) -> bool {
-    address.ip().to_canonical().is_loopback()
 }
 
 #[cfg(test)]

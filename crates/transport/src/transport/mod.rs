@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `peers.rs`, `resolve.rs` | the other processes, and the addresses of their hosts |
 //! | `listener.rs`, `listening.rs` | the listening sockets; the choice of their addresses |
+//! | `local_only.rs` | whom a process without certificates talks to |
 //! | `dialler.rs` | when, where and how a peer is dialled |
 //! | `handshake/` | every connection until it is established or refused |
 //! | `links.rs`, `link/`, `shutdown.rs` | all links; one link; their orderly end |
@@ -62,6 +63,7 @@ mod link_errors;
 mod links;
 mod listener;
 mod listening;
+mod local_only;
 mod outbox;
 mod peers;
 mod poller;
@@ -82,6 +84,7 @@ pub use inquiry::InquiryEvent;
 pub use link::compressor::{EntryJob, Workers as CompressionWorkers};
 pub use links::Offload;
 pub use listening::{listen, own_addresses};
+pub use local_only::{find_remote, LOOPBACK_ONLY};
 pub use published::PublishedText;
 pub use settings::{
     FormerFiles, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits,

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::local_only::LOOPBACK_ONLY;
 use crate::ids::{Levels, ProcessId, RunId};
 
 /// Who this process is, where it listens, and where the others are.
@@ -21,6 +22,8 @@ pub struct TransportConfig {
     pub listen: (String, u16),
     /// Where it listens instead: names or addresses of this machine, or `*` for all interfaces, and ports.
     pub listen_on: Vec<(String, u16)>,
+    /// It talks only over loopback, and only to processes of its own user or root.
+    pub is_local_only: bool,
     /// All other processes. Those with a lower id are dialled, those with a higher id dial.
     pub peers: Vec<PeerAddress>,
     /// Bounds and times.
@@ -160,6 +163,8 @@ pub enum TransportError {
         /// What the system said.
         cause: std::io::Error,
     },
+    /// It may listen only on loopback, and none of these addresses is there.
+    NotLoopback(String),
     /// The configuration names the same process twice, or this process as its own peer.
     Peers(String),
 }
@@ -181,6 +186,7 @@ impl fmt::Display for TransportError {
                  change the port in the files of all processes"
             ),
             Self::Listen { address, cause } => write!(f, "cannot listen on {address}: {cause}"),
+            Self::NotLoopback(addresses) => write!(f, "cannot listen on {addresses}: {LOOPBACK_ONLY}"),
             Self::Peers(what) => write!(f, "{what}"),
         }
     }
@@ -190,7 +196,7 @@ impl std::error::Error for TransportError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             Self::Resolve { cause, .. } | Self::Listen { cause, .. } => Some(cause),
-            Self::Peers(_) => None,
+            Self::NotLoopback(_) | Self::Peers(_) => None,
         }
     }
 }

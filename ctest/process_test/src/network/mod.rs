@@ -87,6 +87,15 @@ impl Network {
         Ok(Self { hosts, emulator: Arc::new(emulator), hosts_file })
     }
 
+    /// Lets a replica on an emulated host use plaintext, unless its variables or `file` set up TLS.
+    pub fn allow_plaintext(command: &mut Command, file: &Path) {
+        let has_tls = command.get_envs().any(|(name, _)| name == "MAKO_RAFT_TLS_CA")
+            || std::fs::read_to_string(file).is_ok_and(|text| text.contains("tls:"));
+        if Self::current().is_some() && !has_tls {
+            command.env("MAKO_RAFT_TLS_MODE", "off");
+        }
+    }
+
     pub fn host(&self, i: usize) -> &Host {
         &self.hosts[i]
     }

@@ -31,6 +31,7 @@ pub const HTTP_PORT: u16 = 8080;
 const STATUS_PORT: u16 = 7001;
 const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 88, 0, 1);
 const MANIFESTS: &str = include_str!("../../../../examples/kubernetes/shard.yaml");
+const PODS: &str = include_str!("../../../../examples/kubernetes/pods.yml");
 
 /// Runs in a new pod. The arguments are its directory, its volume, its address and its command.
 const SETUP: &str = r#"echo unshared; read -r _
@@ -84,6 +85,7 @@ impl Node {
         let resolver = format!("nameserver {ROUTER}\nsearch {namespace}.svc\noptions ndots:5\n");
         fs::write(set.directory().join("resolv.conf"), resolver).unwrap();
         fs::write(set.directory().join("nsswitch.conf"), "hosts: dns\n").unwrap();
+        set.install_certificates();
         set.render(3);
         set
     }
@@ -126,7 +128,11 @@ impl StatefulSet<'_> {
         let mut text = format!("site:\n  server:\n    - [{}]\nhost:\n", sites.join(", "));
         text.extend((0..size).map(|i| format!("  db-{i}: db-{i}.db\n")));
         text += "raft:\n";
-        text.extend(settings.map(|line| line.replace(" /data/", " /run/data/") + "\n"));
+        for line in settings {
+            text +=
+                &line.replace(" /data/", " /run/data/").replace(" /certs/", " /run/config/certs/");
+            text += "\n";
+        }
         fs::write(self.directory().join("shard.yml"), text).unwrap();
     }
 
@@ -140,19 +146,21 @@ impl StatefulSet<'_> {
         self.settings.insert("STATE_DIR", "/run/data".to_owned());
     }
 
-    /// Turns on TLS, with the operator `ops`.
+    /// Adds the operator `ops`.
     pub fn add_operator(&mut self) {
         self.settings.insert("TLS_OPERATORS", "ops".to_owned());
-        self.use_certificates("certs");
-        let mut command = self.with_settings(programs::path("mako-raft").to_str().unwrap());
-        run_tool(command.args(["certs", "-f", "shard.yml"]).current_dir(self.directory())).unwrap();
-        self.use_certificates("/run/config/certs");
+        self.install_certificates();
     }
 
-    fn use_certificates(&mut self, directory: &str) {
-        let files =
-            [("TLS_CA", "ca.pem"), ("TLS_CERT", "{process}.pem"), ("TLS_KEY", "{process}.key")];
-        self.settings.extend(files.map(|(key, file)| (key, format!("{directory}/{file}"))));
+    /// All sets of a node share one CA, so that only their names keep them apart.
+    fn install_certificates(&self) {
+        self.node.directory.write("pods.yml", PODS);
+        let mut command = Command::new(programs::path("mako-raft"));
+        command.args(self.settings.get("TLS_OPERATORS").map(|name| format!("--operator={name}")));
+        run_tool(command.args(["certs", "-f", "pods.yml"]).current_dir(&*self.node.directory))
+            .unwrap();
+        let certificates = self.node.directory.join("certs");
+        run_tool(Command::new("cp").arg("-r").args([certificates, self.directory()])).unwrap();
     }
 
     fn with_settings(&self, program: &str) -> Command {

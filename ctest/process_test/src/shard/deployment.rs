@@ -9,6 +9,7 @@ use super::plan::{Plan, Storage};
 use super::replica::Replica;
 use super::status::Status;
 use crate::harness::{programs, Scratch};
+use crate::network::Network;
 
 pub struct Deployment {
     plan: Plan,
@@ -96,6 +97,7 @@ impl Deployment {
     pub fn failed_start(&self, i: usize) -> String {
         let mut command = self.command(&self.plan.program(), i);
         command.args(["-f", "shard.yml", "-P", self[i].name(), "-r"]).arg(self[i].data_dir());
+        Network::allow_plaintext(&mut command, &self.path("shard.yml"));
         // The host reads one line before it sets the library up.
         let input = fs::File::open(self.path("shard.yml")).unwrap();
         let output = command.stdin(input).output().unwrap();
@@ -110,6 +112,7 @@ impl Deployment {
             command.arg("-r").arg(self[i].data_dir());
         }
         self.plan.configure(&mut command);
+        Network::allow_plaintext(&mut command, &self.path("shard.yml"));
         let knobs = format!("{} rate={} {knobs}", self.plan.host_knobs(), self.rate);
         self[i].start(command, &knobs);
     }

@@ -82,6 +82,7 @@ impl<'a> Party<'a> {
             identity: identity(life),
             name: life.name.map(|it| it.tag()),
             tls: TlsMode::Off,
+            is_local_only: false,
             role: Role::Control,
             timeout_ms: TIMEOUT_MS,
             claim_ms: 300,

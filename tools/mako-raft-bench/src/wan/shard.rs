@@ -164,6 +164,8 @@ impl Shard {
         if setup.tls {
             command.env("MAKO_RAFT_TLS_CA", self.directory.join("ca.pem"));
             command.env("MAKO_RAFT_TLS_CERT", file("pem")).env("MAKO_RAFT_TLS_KEY", file("key"));
+        } else {
+            command.env("MAKO_RAFT_TLS_MODE", "off");
         }
         command
     }

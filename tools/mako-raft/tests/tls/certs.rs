@@ -15,7 +15,7 @@ fn one_command_and_the_lines_that_it_prints_secure_a_shard() {
     let lines = output.split("\n\n").find(|block| block.starts_with("raft:")).expect(&output);
     fs::write(shard.file(), fs::read_to_string(shard.file()).unwrap() + lines).unwrap();
     let text = check(&shard, &[]).unwrap();
-    assert_eq!(text.matches("is valid for another 36").count(), 3, "{text}");
+    assert_eq!(text.matches("is valid for another 182").count(), 3, "{text}");
     assert!(text.contains("TLS between replicas: required") && !text.contains("warning"), "{text}");
     for name in ["ca", "localhost", "p1", "p2", "client"] {
         let mode = path(&shard, &format!("{name}.key")).metadata().unwrap().permissions().mode();

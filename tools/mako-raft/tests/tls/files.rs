@@ -225,5 +225,10 @@ fn a_shard_beyond_loopback_without_tls_gets_a_warning() {
     assert!(!check(&shard, &[]).unwrap().contains("warning"));
     let settings = fs::read_to_string(shard.file()).unwrap();
     fs::write(shard.file(), settings.replace("p2: 127.", "p2: 10.")).unwrap();
-    assert!(check(&shard, &[]).unwrap().contains("neither authenticated nor encrypted"));
+    let text = check(&shard, &[]).unwrap();
+    assert!(text.contains("warning: a replica would refuse to start: p2 is at 10."), "{text}");
+    let off = fs::read_to_string(shard.file()).unwrap() + "raft:\n  tls: {mode: off}\n";
+    fs::write(shard.file(), off).unwrap();
+    let text = check(&shard, &[]).unwrap();
+    assert!(text.contains("neither authenticated") && !text.contains("refuse"), "{text}");
 }

@@ -349,7 +349,8 @@ pub const KEYS: &[Key] = &[
         name: "tls.mode",
         default: "required",
         about: "Whether links between replicas use TLS once the three files are given. `optional` also accepts plaintext, so that a \
-                running shard can migrate.",
+                running shard can migrate. Without the files, a replica talks [only over loopback](security.md#without-certificates) \
+                unless this is `off`.",
         kind: Kind::TlsMode,
     },
     Key {

@@ -19,7 +19,7 @@ pub struct TlsSettings {
     pub cert: Option<PathBuf>,
     /// Its key.
     pub key: Option<PathBuf>,
-    /// Applies only if the files are given.
+    /// Without the files, any mode but `Off` means [`Self::is_local_only`].
     pub mode: TlsMode,
     /// Whether the status port speaks HTTPS.
     pub status: StatusTls,
@@ -38,6 +38,11 @@ impl TlsSettings {
     /// What applies to the links between replicas.
     pub fn peer_mode(&self) -> TlsMode {
         self.files().map_or(TlsMode::Off, |_| self.mode)
+    }
+
+    /// Whether the replica talks only over loopback, and only to processes of its own user or root.
+    pub fn is_local_only(&self) -> bool {
+        self.mode != TlsMode::Off && self.files().is_none()
     }
 
     pub(super) fn check_operators(

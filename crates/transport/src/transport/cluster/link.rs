@@ -113,7 +113,7 @@ impl Link {
         source: Source,
         context: &Context,
     ) -> io::Result<Self> {
-        let mut stream = socket::dial(address)?;
+        let mut stream = context.connect(address)?;
         socket::keep_alive(&stream)?;
         context.poller.register(&mut stream, source)?;
         let connect_ms = context.policy.timeout_ms;

@@ -12,9 +12,10 @@ use super::policy::{Dial, Environment, LinkState, Policy};
 use crate::ids::{ProcessId, Time};
 use crate::tls::Session;
 use crate::transport::encryption::{Channel, Encryption, Outcome, TlsHandshake};
+use crate::transport::local_only;
 use crate::transport::peers::{Peer, Peers};
 use crate::transport::poller::Poller;
-use crate::transport::socket::is_connected;
+use crate::transport::socket::{self, is_connected};
 
 /// What handshakes need to know about the links that are up.
 pub trait LinkStates {
@@ -35,6 +36,16 @@ pub struct Context<'a> {
     pub peers: &'a Peers,
     pub links: &'a dyn LinkStates,
     pub now: Time,
+}
+
+impl Context<'_> {
+    /// Begins to connect to `address`, if this process may talk to it.
+    pub fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        if self.policy.is_local_only {
+            local_only::check_address(address)?;
+        }
+        socket::dial(address)
+    }
 }
 
 /// A connection in its handshake. Its owner registers the socket for both directions.
@@ -114,6 +125,7 @@ impl Handshake {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 Err(error) => Input::Error(error),
             };
+            let input = self.check_other_side(input, context);
             let action = self.machine.handle(input, &Facts { context, channel: &self.channel });
             if let Some(result) = self.execute(action, context).transpose() {
                 return Some(result);
@@ -121,6 +133,18 @@ impl Handshake {
         }
         self.is_ready = false;
         None
+    }
+
+    /// Replaces the first input of a connection that this process may not use.
+    fn check_other_side<'a>(&self, input: Input<'a>, context: &Context) -> Input<'a> {
+        if !context.policy.is_local_only || !matches!(input, Input::Connected | Input::FirstByte(_))
+        {
+            return input;
+        }
+        match local_only::refusal(self.channel.socket(), self.address) {
+            Ok(refusal) => refusal.map_or(input, Input::NotLocal),
+            Err(error) => Input::Error(error),
+        }
     }
 
     /// `None` while the TLS handshake waits.

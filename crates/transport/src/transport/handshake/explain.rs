@@ -26,7 +26,9 @@ pub fn explain_failure(failure: &Failure, policy: &Policy) -> Option<String> {
             AuthenticationError::TlsOff => format!("it uses TLS, which is off here; {MIGRATION}"),
             AuthenticationError::TlsRequired => format!("{TLS_REQUIRED}; {MIGRATION}"),
             AuthenticationError::OtherProtocol => format!("{OTHER_PROTOCOL}, and {TLS_REQUIRED}"),
-            AuthenticationError::Tls(reason) => reason.clone(),
+            AuthenticationError::NotLocal(reason) | AuthenticationError::Tls(reason) => {
+                reason.clone()
+            }
         },
         Failure::OtherName(theirs, _) => format!(
             "it belongs to the shard {theirs}, and this process to {}; check raft.shard_name, and \
@@ -139,7 +141,8 @@ pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> St
         Refusal::NotAGreeting | Refusal::Damaged => {
             "our handshake was corrupted in transit; check proxies between the two".into()
         }
-        Refusal::Plaintext => "it requires TLS; set raft.tls here".into(),
+        Refusal::Plaintext => "it requires TLS; set raft.tls here. If it has no certificates either, \
+            it accepts only its own user, over loopback".into(),
         Refusal::Certificate => {
             format!("by its files, our certificate is not valid for {}", ours.me)
         }

@@ -42,6 +42,8 @@ pub enum AuthenticationError {
     TlsRequired,
     /// The other side sends neither TLS nor a greeting.
     OtherProtocol,
+    /// This process has no certificates, and the other side is another machine or another user.
+    NotLocal(String),
     /// One side has refused the TLS handshake or the certificate of the other.
     Tls(String),
 }

@@ -43,7 +43,7 @@ pub enum Refusal {
     WrongDirection = 7,
     /// Another incarnation of the same process is connected and alive.
     Claimed = 8,
-    /// The connection is plaintext, and the receiver requires TLS.
+    /// The connection is plaintext, and the receiver requires TLS from this sender.
     Plaintext = 9,
     /// The sender's certificate is not valid for the process that it claims to be.
     Certificate = 10,

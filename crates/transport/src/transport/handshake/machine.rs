@@ -60,6 +60,8 @@ pub enum Input<'a> {
     /// The certificate chain has been verified, but not the name.
     TlsComplete,
     TlsRefused(String),
+    /// It takes the place of `Connected` or `FirstByte` if the other side may not use plaintext.
+    NotLocal(String),
     Received(&'a [u8]),
     Closed,
     Error(io::Error),
@@ -193,6 +195,11 @@ impl Machine {
                 self.on_bytes(bytes, missing, env)
             }
             (_, Input::TlsRefused(reason)) => self.reject(None, AuthenticationError::Tls(reason)),
+            (_, Input::NotLocal(reason)) => {
+                // A dialled stranger has asked for nothing, and is told nothing.
+                let refusal = self.dial.is_none().then_some(Refusal::Plaintext);
+                self.reject(refusal, AuthenticationError::NotLocal(reason))
+            }
             (_, Input::Closed) => Action::Close(self.classify_end(None)),
             (_, Input::Error(error)) => Action::Close(self.classify_end(Some(error))),
             _ => Action::Close(Failure::Io(ErrorKind::InvalidInput.into())),

@@ -15,7 +15,6 @@ use super::report::FailedHandshake;
 use crate::ids::{ProcessId, Time};
 use crate::transport::peers::Peer;
 use crate::transport::poller::Source;
-use crate::transport::socket;
 
 /// One handshake from an unknown address outweighs a burst of 16 bulk connections from a peer.
 const STRANGER_WEIGHT: usize = 17;
@@ -67,7 +66,10 @@ impl Handshakes {
     }
 
     pub fn dial(&mut self, address: SocketAddr, dial: Dial, context: &Context) -> io::Result<()> {
-        self.insert(Handshake::new(socket::dial(address)?, address, Some(dial), context), context)
+        self.insert(
+            Handshake::new(context.connect(address)?, address, Some(dial), context),
+            context,
+        )
     }
 
     /// Returns the limit if it was reached, in which case another handshake has been dropped.

@@ -24,6 +24,8 @@ pub struct Policy {
     pub identity: Identity,
     pub name: Option<NameTag>,
     pub tls: TlsMode,
+    /// See [`TransportConfig::is_local_only`].
+    pub is_local_only: bool,
     /// [`Role::Control`] if it supports bulk connections, and otherwise [`Role::Single`].
     pub role: Role,
     pub timeout_ms: u64,
@@ -41,6 +43,7 @@ impl Policy {
             identity: Identity { me, run, fingerprint, former, levels, required: None, claims },
             name: None,
             tls: TlsMode::Off,
+            is_local_only: config.is_local_only,
             role: if limits.bulk_connections_max > 0 { Role::Control } else { Role::Single },
             timeout_ms: limits.handshake_ms,
             claim_ms: limits.claim_ms,

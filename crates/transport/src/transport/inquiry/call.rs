@@ -42,7 +42,7 @@ impl Call {
         prefers_tls: bool,
         context: &Context,
     ) -> io::Result<Self> {
-        let mut stream = socket::dial(address)?;
+        let mut stream = context.connect(address)?;
         // An unanswered call stays open.
         socket::keep_alive(&stream)?;
         context.poller.register(&mut stream, Source::Inquiries)?;

@@ -12,6 +12,7 @@ mod health_checks;
 mod hostile;
 mod inquiries;
 mod levels;
+mod local_only;
 mod lost;
 mod moving;
 mod published;
@@ -73,6 +74,7 @@ impl Shard {
             levels: Levels::OURS,
             listen: self.address(me),
             listen_on: Vec::new(),
+            is_local_only: false,
             peers: (0..self.processes).filter(|id| *id != me).map(peer).collect(),
             limits: TransportLimits::default(),
             seed: 1 + u64::from(me),

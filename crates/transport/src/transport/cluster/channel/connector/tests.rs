@@ -39,6 +39,7 @@ fn opened<const N: usize>(rounds: [(usize, usize); N]) -> [usize; N] {
         levels: Levels::OURS,
         listen: (String::new(), 0),
         listen_on: Vec::new(),
+        is_local_only: false,
         peers: Vec::new(),
         limits: TransportLimits::default(),
         seed: 1,
