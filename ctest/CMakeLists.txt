@@ -174,6 +174,13 @@ foreach(mode busy endless)
     set_tests_properties(${name} PROPERTIES DISABLED TRUE)
   endif()
 endforeach()
+set(name surface.python_ends_at_an_exception_in_apply)
+add_test(NAME ${name} COMMAND ${MAKO_RAFT_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/surface/python_exception.py
+  $<TARGET_FILE:MakoRaft::mako_raft> ${MAKO_RAFT_ROOT}/docs/linking.md)
+set_tests_properties(${name} PROPERTIES TIMEOUT 60)
+if(NOT MAKO_RAFT_PYTHON)
+  set_tests_properties(${name} PROPERTIES DISABLED TRUE)
+endif()
 
 mako_raft_surface_program(exit_before_setup2 surface/exit_before_setup2.cc compiled_helper)
 add_test(NAME surface.a_program_whose_setup_fails_says_why_and_exits COMMAND exit_before_setup2 setup)
