@@ -7,7 +7,13 @@
 //   curl -X PUT -d blue localhost:8080/colour     on the leader
 //   curl localhost:8080/colour                    on any replica
 //
-// It answers one request at a time and authenticates nobody, so it is only an example.
+// It listens on loopback. For another address, such as 0.0.0.0:8080, add `--password-file FILE`,
+// or `--no-password` if the network is trusted. Clients send the first line of that file:
+//
+//   curl --oauth2-bearer PASSWORD 10.0.0.2:8080/colour
+//
+// It answers one request at a time and does not encrypt them, so it is only an example.
+#include <arpa/inet.h>
 #include <mako_raft.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -18,6 +24,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <fstream>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -28,6 +35,8 @@ namespace {
 constexpr size_t kRequestBytesMax = 1 << 20;
 constexpr int kTimeoutMs = 5000;
 
+// Empty if clients need none.
+std::string password;
 std::mutex mutex;
 std::map<std::string, std::string> values;
 std::atomic<int> listener{-1};
@@ -98,7 +107,18 @@ bool digest(void*, uint32_t, uint64_t* hash, uint32_t* version) {
 
 struct Request {
   std::string method, key, body;
+  bool is_authorized;
 };
+
+// The time of the comparison does not show how much of a guess was right.
+bool has_password(const std::string& headers) {
+  const std::string name = "\r\nauthorization: bearer ", expected = password + "\r\n";
+  const char* found = strcasestr(headers.c_str(), name.c_str());
+  if (!found || strlen(found) < name.size() + expected.size()) return false;
+  int difference = 0;
+  for (size_t i = 0; i < expected.size(); ++i) difference |= found[name.size() + i] ^ expected[i];
+  return difference == 0;
+}
 
 std::optional<Request> read_request(int client) {
   std::string text;
@@ -117,7 +137,8 @@ std::optional<Request> read_request(int client) {
   }
   char method[8], key[256];
   if (sscanf(text.c_str(), "%7s %255s", method, key) != 2) return std::nullopt;
-  return Request{method, key, text.substr(head, length)};
+  return Request{method, key, text.substr(head, length),
+                 password.empty() || has_password(text.substr(0, head))};
 }
 
 std::string response(const char* status, const std::string& body) {
@@ -130,6 +151,7 @@ std::string answer(const mako_raft_shard* shard, const Request& request) {
   const auto failure = [] {
     return response("503 Service Unavailable", mako_raft_last_error() + std::string("\n"));
   };
+  if (!request.is_authorized) return response("403 Forbidden", "wrong or missing password\n");
   if (request.method == "PUT") {
     const std::string log = log_of(request.key, request.body);
     mako_raft_receipt* receipt = nullptr;
@@ -148,12 +170,25 @@ std::string answer(const mako_raft_shard* shard, const Request& request) {
   return response("200 OK", found->second);
 }
 
-// Returns -1 after an error.
-int listen_at(uint16_t port) {
-  const int socket = ::socket(AF_INET, SOCK_STREAM, 0), on = 1;
+// Reads PORT or ADDRESS:PORT.
+std::optional<sockaddr_in> parse_address(std::string text) {
+  if (text.find(':') == std::string::npos) text = "127.0.0.1:" + text;
+  const size_t colon = text.find(':');
+  char* end = nullptr;
+  const unsigned long port = strtoul(text.c_str() + colon + 1, &end, 10);
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_port = htons(port);
+  if (port == 0 || port > UINT16_MAX || *end != '\0' ||
+      inet_pton(AF_INET, text.substr(0, colon).c_str(), &address.sin_addr) != 1) {
+    return std::nullopt;
+  }
+  return address;
+}
+
+// Returns -1 after an error.
+int listen_at(sockaddr_in address) {
+  const int socket = ::socket(AF_INET, SOCK_STREAM, 0), on = 1;
   const bool listens = socket >= 0 &&
                        setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
                        bind(socket, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0 &&
@@ -175,15 +210,33 @@ void serve(const mako_raft_shard* shard, int client) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  char* end = nullptr;
-  const unsigned long port = argc == 4 ? strtoul(argv[3], &end, 10) : 0;
-  if (port == 0 || port > UINT16_MAX || *end != '\0') {
-    fprintf(stderr, "usage: %s SHARD.yml PROCESS PORT\n", argv[0]);
+  const bool has_file = argc == 6 && strcmp(argv[4], "--password-file") == 0;
+  const bool has_option = has_file || (argc == 5 && strcmp(argv[4], "--no-password") == 0);
+  const auto address = argc == 4 || has_option ? parse_address(argv[3]) : std::nullopt;
+  if (!address) {
+    fprintf(stderr,
+            "usage: %s SHARD.yml PROCESS [ADDRESS:]PORT [--password-file FILE | --no-password]\n",
+            argv[0]);
     return 2;
+  }
+  if (!has_option && ntohl(address->sin_addr.s_addr) >> 24 != IN_LOOPBACKNET) {
+    fprintf(stderr,
+            "other machines could read and change every key at %s; add --password-file FILE, or "
+            "--no-password if the network is trusted\n",
+            argv[3]);
+    return 2;
+  }
+  if (has_file) {
+    std::getline(std::ifstream(argv[5]), password);
+    password = password.substr(0, password.find('\r'));
+    if (password.empty()) {
+      fprintf(stderr, "cannot read a password from the first line of %s\n", argv[5]);
+      return 1;
+    }
   }
   // The first process of a container ignores a signal for which it has no handler.
   for (const int number : {SIGTERM, SIGINT}) std::signal(number, [](int) { stop(); });
-  const int socket = listen_at(port);
+  const int socket = listen_at(*address);
   if (socket < 0) {
     perror("cannot listen for clients");
     return 1;

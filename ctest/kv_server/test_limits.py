@@ -232,6 +232,13 @@ def test_bad_arguments_are_named(new_shard, directory, program):
         (["--max-clients", 0], 2, "--max-clients"),
         (["--announce", "portless"], 2, "portless"),
         (["--announce", "0.0.0.0:1"], 2, "0.0.0.0"),
+        (
+            ["--bind", "0.0.0.0", "--announce", "host:1"],
+            1,
+            "--password-file FILE, or --no-password",
+        ),
+        (["--bind", "192.0.2.1", "--no-password"], 1, "Cannot assign"),
+        (["--bind", "192.0.2.1", "--password-file", replica.command[2]], 1, "Cannot assign"),
         (["stray"], 2, "stray"),
         (["--password-file", directory / "absent"], 1, "absent"),
         (["--password-file", directory / "empty"], 1, "empty"),

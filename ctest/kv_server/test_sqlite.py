@@ -4,6 +4,7 @@ import os
 import random
 import signal
 import time
+from collections.abc import Callable
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 
@@ -236,3 +237,20 @@ def test_64_clients_share_transactions(sql_shard, program):
             time.sleep(seconds)
             print(f"{server}: {(len(tellers.acknowledged) - before) / seconds:.0f} transfers/s")
         check_bank(shard, 1, tellers.acknowledged)
+
+
+def test_copies_are_private_and_other_machines_are_served_only_by_choice(
+    sql_shard: Callable[..., SqlShard],
+) -> None:
+    os.umask(0o022)
+    shard = sql_shard()
+    first = shard.members[0]
+    create_bank(first.database, 1)
+    first.database.chmod(0o600)
+    start = [*first.command, first.database, "192.0.2.1:1024"]
+    assert "add --no-password" in run(*start, status=1)
+    assert "Cannot assign" in run(*start, "--no-password", status=1)
+    shard.create_from("import", "--slots", 1)
+    check_bank(shard, 1)
+    files = [path for it in shard.members for path in it.data.parent.glob(f"{it.name}.db*")]
+    assert len(files) >= 3 and {path.stat().st_mode & 0o777 for path in files} == {0o600}

@@ -96,7 +96,7 @@ spec:
       containers:
         - name: db
           image: mako-raft-service:1
-          args: [/etc/mako-raft/shard.yml, $(POD), "8080"]
+          args: [/etc/mako-raft/shard.yml, $(POD), "0.0.0.0:8080", --password-file, /password/password]
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -137,6 +137,7 @@ spec:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /etc/mako-raft, readOnly: true}
             - {name: certs, mountPath: /certs, readOnly: true}
+            - {name: password, mountPath: /password, readOnly: true}
         # A pod has only one readiness, so the service for the leader selects by a label instead.
         - name: label
           image: mako-raft-service:1
@@ -171,6 +172,8 @@ spec:
           configMap: {name: db}
         - name: certs
           secret: {secretName: db-certs, defaultMode: 0440}
+        - name: password
+          secret: {secretName: db-password, defaultMode: 0440}
   volumeClaimTemplates:
     - metadata:
         name: data

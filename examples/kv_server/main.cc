@@ -22,6 +22,7 @@ constexpr const char* kUsage = R"(usage: kv_server -f FILE [-f FILE]... -P NAME 
   --bind ADDRESS        the address for clients (127.0.0.1)
   --announce HOST:PORT  where clients reach this replica, if that differs from the two above
   --password-file FILE  clients must send the first line of this file with AUTH
+  --no-password         allows an address other than loopback without a password
   --max-clients COUNT   the most connections at a time (1000)
 )";
 
@@ -34,6 +35,7 @@ struct Options {
   std::string process, announce, password;
   std::string bind = "127.0.0.1", port = "6379";
   size_t max_clients = 1000;
+  bool allows_no_password = false;
 };
 
 int64_t number_of(const std::string& name, const std::string& text, int64_t max) {
@@ -78,6 +80,7 @@ Options parse_options(int argc, char** argv) {
                           {"bind", required_argument, nullptr, 'b'},
                           {"announce", required_argument, nullptr, 'a'},
                           {"password-file", required_argument, nullptr, 'w'},
+                          {"no-password", no_argument, nullptr, 'n'},
                           {"max-clients", required_argument, nullptr, 'm'},
                           {"help", no_argument, nullptr, 'h'},
                           {}};
@@ -89,6 +92,7 @@ Options parse_options(int argc, char** argv) {
     if (code == 'b') options.bind = optarg;
     if (code == 'a') options.announce = optarg;
     if (code == 'w') options.password = read_password(optarg);
+    if (code == 'n') options.allows_no_password = true;
     if (code == 'm') options.max_clients = number_of("--max-clients", optarg, 1'000'000);
     if (code == 'h') std::exit(std::fputs(kUsage, stdout) < 0);
     if (code == '?') throw UsageError("wrong options");
@@ -121,11 +125,14 @@ void serve(const Options& options) {
   interrupted.start();
 
   // The port comes first, so that a replica that cannot serve never joins its shard.
-  auto listener = kv::listen_at(loop, options.bind, options.port);
+  const bool is_unprotected = options.password.empty() && !options.allows_no_password;
+  auto listener = kv::listen_at(loop, options.bind, options.port,
+                                is_unprotected ? kv::Reach::kLoopback : kv::Reach::kAnywhere);
+  kv::ShardClock clock(loop, evconnlistener_get_fd(listener.get()));
   const auto store = kv::start_store(loop, options.process, options.files, options.announce);
   kv::Topology unknown;
   unknown.own_address = options.announce;
-  kv::Server server({loop, *store, options.password, unknown}, std::move(listener),
+  kv::Server server({loop, *store, options.password, unknown}, std::move(listener), clock,
                     options.max_clients);
   std::fprintf(stderr, "kv_server: clients connect to %s, %s a password\n",
                options.announce.c_str(), options.password.empty() ? "without" : "with");

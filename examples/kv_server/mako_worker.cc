@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "discovery.h"
+#include "shard_clock.h"
 
 namespace kv {
 namespace {
@@ -93,7 +94,7 @@ std::vector<HeldReply> MakoWorker::execute(const Batch& batch) {
     const auto attempt = [&](Txn& txn) {
       MakoRows rows(txn, tables_);
       rows.prefetch(transaction);
-      Keyspace keys(rows, wall_clock());
+      Keyspace keys(rows, ShardClock::now());
       reply = kv::execute(transaction, keys);
       bytes_read = keys.bytes_read();
     };
@@ -118,7 +119,7 @@ std::vector<HeldReply> MakoWorker::execute(const Batch& batch) {
 
 // One transaction for the whole range would lose to any busy key in it.
 std::optional<Swept> MakoWorker::sweep(uint64_t cursor) {
-  const int64_t now = wall_clock();
+  const int64_t now = ShardClock::now();
   Swept swept;
   std::vector<std::string> overdue;
   size_t seen = 0;

@@ -3,7 +3,6 @@
 
 #include <mako_raft/shard.h>
 
-#include <atomic>
 #include <mutex>
 
 #include "batch.h"
@@ -18,9 +17,6 @@ class ShardDatabase {
   static std::string log_of(Format format, int64_t now, const std::string& batch) {
     return encode_number(static_cast<uint8_t>(format), 1) + encode_number(now, 8) + batch;
   }
-
-  // The leader's time in the last log that was applied.
-  int64_t last_time() const { return last_time_.load(std::memory_order_relaxed); }
 
   // Returns the response without changing anything, or nothing if the log meets an overdue key.
   std::optional<std::string> read(std::string_view log) {
@@ -80,7 +76,6 @@ class ShardDatabase {
     Reader reader(log);
     const Format format = check_format(reader.number(1), kLogFormat);
     const auto now = static_cast<int64_t>(reader.number(8));
-    if (access == MemoryTransaction::kReadWrite) last_time_.store(now, std::memory_order_relaxed);
     prefetch(reader);
     std::string response;
     Transaction transaction;
@@ -152,7 +147,6 @@ class ShardDatabase {
   std::mutex mutex_;
   MemoryTable table_;
   MemoryTable captured_;
-  std::atomic<int64_t> last_time_ = 0;
 };
 
 }  // namespace kv

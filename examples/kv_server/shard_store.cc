@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "event_loop.h"
+#include "shard_clock.h"
 #include "shard_database.h"
 #include "store.h"
 
@@ -25,9 +26,6 @@ constexpr size_t kWritesPerRange = Keyspace::kMaxScanKeys / 4;
 constexpr size_t kSharedLogBytes = 32 << 10;
 // A replica that has just started may lead before it has heard every member's format.
 constexpr std::chrono::seconds kFormatTimeout{3};
-constexpr std::chrono::seconds kClockInterval{2};
-constexpr int64_t kMaxSkewMs = 10'000;
-constexpr std::chrono::minutes kWarningInterval{1};
 
 // A batch that is waiting for the result of its log.
 struct Waiter {
@@ -109,10 +107,8 @@ class ShardStore : public Store {
         process_(process),
         end_of_turn_(loop.base(), -1, 0, [this](short) { submit_logs(); }),
         format_timer_(loop.base(), -1, 0, [this](short) { end_wait_for_format(); }),
-        clock_timer_(loop.base(), -1, 0, [this](short) { check_clock(); }),
         shard_(process, files, ShardDatabase::callbacks(database_)) {
     shard_.publish(address);
-    clock_timer_.start(kClockInterval);
   }
 
   void execute(const Batch& batch, Done done) override {
@@ -177,25 +173,6 @@ class ShardStore : public Store {
     for (const Done& done : std::exchange(waiting_for_format_, {})) done(outcome);
   }
 
-  // A log that is applied after a barrier was written at about that time, by the leader's clock.
-  void check_clock() {
-    const int64_t time = database_->last_time(), now = wall_clock();
-    const bool is_new = time != std::exchange(time_at_barrier_, std::nullopt).value_or(time);
-    if (is_new && (time > now + kMaxSkewMs || time < barrier_began_ - kMaxSkewMs)) {
-      std::fprintf(stderr,
-                   "kv_server: this machine's clock is about %" PRId64
-                   " s %s the leader's. Keys "
-                   "expire by the clock of whichever replica leads, so synchronize the clocks\n",
-                   std::abs(now - time) / 1000, now > time ? "ahead of" : "behind");
-      return clock_timer_.start(kWarningInterval);
-    }
-    barrier_began_ = now;
-    after(shard_.read_barrier(kClockInterval), [this](const ShardResult& barrier) {
-      if (barrier.is_ok()) time_at_barrier_ = database_->last_time();
-      clock_timer_.start(kClockInterval);
-    });
-  }
-
   // Removes about as many keys as `writes` requests may have given a deadline, before any later
   // batch. Each range is a log, because the rest of a log is left out after it has read 1 MiB.
   void catch_up_on_sweep(size_t writes) {
@@ -205,7 +182,7 @@ class ShardStore : public Store {
   }
 
   void read(const std::string& batch, Format format, const Waiter& waiter) {
-    const auto response = database_->read(ShardDatabase::log_of(format, wall_clock(), batch));
+    const auto response = database_->read(ShardDatabase::log_of(format, ShardClock::now(), batch));
     if (!response) return write(batch, format, waiter);
     Reader replies(*response);
     waiter.done(take_replies(replies, waiter.transactions));
@@ -230,7 +207,7 @@ class ShardStore : public Store {
   void submit_logs() {
     for (; !logs_.empty(); logs_.pop_front()) {
       const std::string log =
-          ShardDatabase::log_of(logs_.front().format, wall_clock(), logs_.front().batches);
+          ShardDatabase::log_of(logs_.front().format, ShardClock::now(), logs_.front().batches);
       mako_raft::Pending receipt = shard_.try_submit(0, log);
       if (receipt.refusal() == MAKO_RAFT_QUEUE_FULL) {
         after(shard_.watch_queue(0, log.size()), [this](const ShardResult&) { submit_logs(); });
@@ -265,11 +242,7 @@ class ShardStore : public Store {
 
   EventLoop& loop_;
   const std::string process_;
-  Event end_of_turn_, format_timer_, clock_timer_;
-  // The time in the last log, if the last barrier of check_clock has succeeded, and when that
-  // began.
-  std::optional<int64_t> time_at_barrier_;
-  int64_t barrier_began_ = 0;
+  Event end_of_turn_, format_timer_;
   Format allowed_format_ = Format::kFirst;
   std::vector<Done> waiting_for_format_;
   bool is_format_overdue_ = false;

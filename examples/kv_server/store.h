@@ -2,7 +2,6 @@
 #pragma once
 
 #include <algorithm>
-#include <chrono>
 #include <functional>
 #include <memory>
 #include <string>
@@ -80,10 +79,5 @@ class Store {
 std::unique_ptr<Store> start_store(EventLoop& loop, const std::string& process,
                                    const std::vector<std::string>& files,
                                    const std::string& address);
-
-// The time by which keys expire, in milliseconds since 1970.
-inline int64_t wall_clock() {
-  return std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
-}
 
 }  // namespace kv

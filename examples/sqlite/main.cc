@@ -2,15 +2,18 @@
 //
 // A client sends one line of SQL at a time, and gets one line of JSON. A line that begins with
 // SELECT is a linearizable read on any replica, and any other is one transaction on the leader.
-// It trusts its clients completely, so it is only an example.
+// It trusts its clients completely, so it is only an example. An address other than loopback needs
+// the option --no-password.
 #include <arpa/inet.h>
 #include <mako_raft/shard.h>
 #include <strings.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <csignal>
 #include <cstdlib>
+#include <cstring>
 #include <thread>
 
 #include "database.h"
@@ -101,7 +104,7 @@ void serve(Service& service, int client) {
   close(client);
 }
 
-int listen_at(const std::string& address) {
+int listen_at(const std::string& address, bool is_network_trusted) {
   sockaddr_in local{};
   local.sin_family = AF_INET;
   const size_t colon = address.find(':');
@@ -110,6 +113,10 @@ int listen_at(const std::string& address) {
   if (inet_pton(AF_INET, address.substr(0, colon).c_str(), &local.sin_addr) != 1 || *end != '\0' ||
       port == 0 || port > UINT16_MAX) {
     throw std::runtime_error("expected an address such as 127.0.0.1:5400, not " + address);
+  }
+  if (!is_network_trusted && ntohl(local.sin_addr.s_addr) >> 24 != IN_LOOPBACKNET) {
+    throw std::runtime_error("other machines could run any SQL at " + address +
+                             "; use 127.0.0.1, or add --no-password if the network is trusted");
   }
   local.sin_port = htons(port);
   const int listener = socket(AF_INET, SOCK_STREAM, 0), on = 1;
@@ -124,10 +131,14 @@ int listen_at(const std::string& address) {
 }  // namespace
 
 int main(int argc, char** argv) try {
-  if (argc != 5) {
-    std::fprintf(stderr, "usage: %s SHARD.yml PROCESS DATABASE ADDRESS:PORT\n", argv[0]);
+  const bool is_network_trusted = argc == 6 && std::strcmp(argv[5], "--no-password") == 0;
+  if (argc != 5 && !is_network_trusted) {
+    std::fprintf(stderr, "usage: %s SHARD.yml PROCESS DATABASE ADDRESS:PORT [--no-password]\n",
+                 argv[0]);
     return 2;
   }
+  // A copy of the database must not be readable by more users than its original.
+  umask(S_IRWXG | S_IRWXO);
   // SQL's localtime must be the same on every replica.
   setenv("TZ", "UTC", 1);
   sigset_t signals;
@@ -135,7 +146,7 @@ int main(int argc, char** argv) try {
   for (const int number : {SIGTERM, SIGINT}) sigaddset(&signals, number);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
 
-  const int listener = listen_at(argv[4]);
+  const int listener = listen_at(argv[4], is_network_trusted);
   // It is never destroyed, because the clients' threads use it until the process ends.
   static Service& service = *new Service(argv[1], argv[2], argv[3]);
   std::thread([listener] {

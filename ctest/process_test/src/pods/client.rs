@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use super::{HTTP_PORT, STATUS_PORT, TIMEOUT};
+use super::{HTTP_PORT, PASSWORD, STATUS_PORT, TIMEOUT};
 use crate::harness::wait;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
@@ -15,11 +15,21 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// The status and the body of the response, if there is one.
 pub fn request(address: (Ipv4Addr, u16), line: &str, body: &str) -> Option<(u16, String)> {
+    request_with(PASSWORD, address, line, body)
+}
+
+pub fn request_with(
+    password: &str,
+    address: (Ipv4Addr, u16),
+    line: &str,
+    body: &str,
+) -> Option<(u16, String)> {
     let mut stream =
         TcpStream::connect_timeout(&SocketAddr::from(address), CONNECT_TIMEOUT).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
     let text = format!(
-        "{line} HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        "{line} HTTP/1.0\r\nAuthorization: Bearer {password}\r\n\
+         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
     stream.write_all(text.as_bytes()).ok()?;

@@ -28,6 +28,7 @@ use dns::Dns;
 
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const HTTP_PORT: u16 = 8080;
+const PASSWORD: &str = "open sesame";
 const STATUS_PORT: u16 = 7001;
 const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 88, 0, 1);
 const MANIFESTS: &str = include_str!("../../../../examples/kubernetes/shard.yaml");
@@ -85,6 +86,7 @@ impl Node {
         let resolver = format!("nameserver {ROUTER}\nsearch {namespace}.svc\noptions ndots:5\n");
         fs::write(set.directory().join("resolv.conf"), resolver).unwrap();
         fs::write(set.directory().join("nsswitch.conf"), "hosts: dns\n").unwrap();
+        fs::write(set.directory().join("password"), format!("{PASSWORD}\n")).unwrap();
         set.install_certificates();
         set.render(3);
         set
@@ -185,7 +187,8 @@ impl StatefulSet<'_> {
         command.args(["--net", "--mount", "sh", "-ec", SETUP, "pod"]);
         command.args([self.directory(), self.volume(i)]).arg(address.to_string());
         command.arg(programs::path("example_service")).arg("/run/config/shard.yml");
-        command.args([format!("db-{i}"), HTTP_PORT.to_string()]);
+        command.args([format!("db-{i}"), format!("0.0.0.0:{HTTP_PORT}")]);
+        command.args(["--password-file", "/run/config/password"]);
         let mut launcher =
             Launcher::new(&format!("{}-db-{i}", self.namespace), &self.node.directory);
         launcher.start(&command);

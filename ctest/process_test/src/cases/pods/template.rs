@@ -1,14 +1,17 @@
 //! One template, used as operators use it.
 
+use std::net::TcpListener;
+use std::process::Command;
 use std::time::Duration;
 
-use crate::harness::wait;
+use crate::harness::{programs, wait};
 use crate::pods::client::{self, request};
 use crate::pods::{Node, StatefulSet, HTTP_PORT, TIMEOUT};
 
 cases! {
     a_shard_is_installed_updated_scaled_and_moved_beside_its_twin,
     an_operator_backs_up_a_pod_with_a_read_only_root,
+    the_service_serves_other_machines_only_with_its_password,
     a_rolling_update_in_memory_waits_for_each_database,
     a_larger_template_without_a_name_creates_no_second_shard,
     a_larger_template_with_a_name_creates_no_second_shard,
@@ -102,6 +105,33 @@ fn an_operator_backs_up_a_pod_with_a_read_only_root() {
     assert!(text.contains("Wrote a backup") && !text.contains("warning"), "{text}");
     assert!(set.report(1).last_backup_age_seconds.is_some());
     load.audit(set.address(0));
+}
+
+fn the_service_serves_other_machines_only_with_its_password() {
+    let node = Node::start();
+    let mut set = node.stateful_set("production");
+    set.install();
+    let load = set.load();
+    load.await_writes();
+    for password in ["", "open", "open sesame 2"] {
+        for line in ["GET /0", "PUT /0"] {
+            let response = client::request_with(password, (set.address(0), HTTP_PORT), line, "x");
+            assert_eq!(response.unwrap().0, 403, "{line} with {password:?}");
+        }
+    }
+    load.audit(set.address(0));
+
+    let service = |arguments: &[&str]| {
+        let mut command = Command::new(programs::path("example_service"));
+        let output = command.args(["absent.yml", "p1"]).args(arguments).output().unwrap();
+        String::from_utf8(output.stderr).unwrap()
+    };
+    assert!(service(&["0.0.0.0:8080"]).contains("add --password-file FILE, or --no-password"));
+    assert!(service(&["0.0.0.0:8080", "--password-file", "/dev/null"]).contains("cannot read"));
+    // The default address leaves the port free on the others. The start fails only afterwards.
+    let _taken = TcpListener::bind("127.0.0.2:8080").unwrap();
+    assert!(service(&["8080"]).contains("absent.yml"));
+    assert!(service(&["0.0.0.0:8080", "--no-password"]).contains("in use"));
 }
 
 /// Nothing but the probe holds the update back, and a rebuild takes seconds.
