@@ -222,13 +222,13 @@ fn setup_fails_with_the_same_message() {
 #[test]
 fn a_shard_beyond_loopback_without_tls_gets_a_warning() {
     let shard = Shard::new();
+    shard.set("durability: memory");
     assert!(!check(&shard, &[]).unwrap().contains("warning"));
     let settings = fs::read_to_string(shard.file()).unwrap();
     fs::write(shard.file(), settings.replace("p2: 127.", "p2: 10.")).unwrap();
     let text = check(&shard, &[]).unwrap();
     assert!(text.contains("warning: a replica would refuse to start: p2 is at 10."), "{text}");
-    let off = fs::read_to_string(shard.file()).unwrap() + "raft:\n  tls: {mode: off}\n";
-    fs::write(shard.file(), off).unwrap();
+    shard.set("tls: {mode: off}");
     let text = check(&shard, &[]).unwrap();
     assert!(text.contains("neither authenticated") && !text.contains("refuse"), "{text}");
 }
