@@ -2,7 +2,6 @@
 #ifndef MAKO_RAFT_DBTEST_WORKLOAD_H
 #define MAKO_RAFT_DBTEST_WORKLOAD_H
 
-#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstdint>
@@ -55,22 +54,15 @@ class Workload : public Database {
   // The workers have been started in this process, and their report is not printed yet.
   bool owes_report() const { return owes_report_; }
 
-  // Call it after finish. A failover that drops the last transactions leaves no doubt.
-  bool has_reported_uncertain_transactions() {
-    const std::lock_guard<std::mutex> guard(receipts_mutex_);
-    return std::any_of(last_receipts_.begin(), last_receipts_.end(), [this](Receipt receipt) {
-      return receipt.leadership != 0 && outcome(receipt) == Outcome::kUnknown;
-    });
-  }
-
   // Mako prints its report once the workers have exited. That takes a second, so the shutdown does
-  // not wait for it, and neither does the next leader.
+  // not wait for it, and neither does the next leader. Throws if the report cannot be trusted.
   void finish() {
     const std::optional<std::string> failure = shut_down();
     cancel_loader();
     const std::lock_guard<std::mutex> guard(benchmark_mutex_);
     if (benchmark_.joinable()) benchmark_.join();
     if (failure) throw std::runtime_error(*failure);
+    check_report();
   }
 
  private:
@@ -199,14 +191,33 @@ class Workload : public Database {
   void thread_end() override {
     if (detail::is_loader_thread) return detail::submit_batch(pending_batch, kLoaderPartition);
     Database::thread_end();
-    const std::lock_guard<std::mutex> guard(receipts_mutex_);
-    last_receipts_.push_back(last_receipt());
+    keep_last(last_receipt());
   }
 
   bool commit_txn(void* transaction) override {
+    const Receipt previous = last_receipt();
     const bool committed = Database::commit_txn(transaction);
     if (detail::is_loader_thread && cancels_loader_) throw LoaderCancelled();
+    if (previous.leadership != last_receipt().leadership) keep_last(previous);
     return committed;
+  }
+
+  void keep_last(Receipt receipt) {
+    const std::lock_guard<std::mutex> guard(receipts_mutex_);
+    if (receipt.leadership != 0) last_receipts_.push_back(receipt);
+  }
+
+  // Mako counts a transaction when it commits here, and cannot take it back.
+  void check_report() {
+    const std::lock_guard<std::mutex> guard(receipts_mutex_);
+    for (const Receipt receipt : last_receipts_) {
+      const Outcome result = outcome(receipt);
+      if (result == Outcome::kDurable) continue;
+      const std::string cause = result == Outcome::kDropped
+                                    ? "that a failover has dropped"
+                                    : "that may be lost, because no majority has confirmed them";
+      throw std::runtime_error("the report counts transactions " + cause + "; repeat the run");
+    }
   }
 
   // The constructor of Mako's runner calls it. Unwinding would destroy the runner's unused
@@ -256,6 +267,7 @@ class Workload : public Database {
   std::thread benchmark_;
   std::atomic<bool> owes_report_{false};
   std::mutex receipts_mutex_;
+  // Of each worker in each leadership. If one is durable, so are those before it.
   std::vector<Receipt> last_receipts_;
   std::atomic<uint64_t> replayed_batches_{0};
   RunClock clock_;

@@ -3,6 +3,8 @@
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
+use rustix::process::Signal;
+
 use super::failover::{command, start, EXECUTES, WIDE};
 use super::{assert_fails, create_cluster};
 use crate::terminals::{Terminals, ALL};
@@ -11,6 +13,7 @@ cases! {
     a_timed_dbtest_ends_and_runs_again_on_a_stand_in,
     a_timed_dbtest_ends_after_a_failover_on_a_stand_in,
     a_timed_dbtest_ends_without_a_majority_on_a_stand_in,
+    a_dbtest_fails_if_its_report_counts_dropped_transactions,
     a_timed_dbtest_ends_in_a_cluster_on_a_stand_in,
     a_timed_dbtest_leaves_shards_without_a_cluster_to_a_stand_in,
 }
@@ -92,6 +95,33 @@ fn a_timed_dbtest_ends_without_a_majority_on_a_stand_in() {
         assert_eq!(shard[survivor].await_exit(timeout).code(), Some(status));
         assert_eq!(shard[survivor].log().contains("transactions that may be lost"), status == 1);
     }
+}
+
+/// The deposed leader leads again, so its last transactions are durable.
+fn a_dbtest_fails_if_its_report_counts_dropped_transactions() {
+    let mut shard = start_shard("0");
+    shard.await_line(0, EXECUTES);
+    shard.tool("status --wait 60");
+    // Frozen followers would still get the logs later, from their sockets.
+    shard[1].kill();
+    shard[2].kill();
+    shard.take_lines(0).for_each(drop);
+    shard.await_line(0, EXECUTES);
+    shard.await_line(0, EXECUTES);
+    shard[0].set_frozen(true);
+    start(&mut shard, 1, WIDE);
+    start(&mut shard, 2, WIDE);
+    shard.await_any(&[1, 2], EXECUTES);
+    shard[0].set_frozen(false);
+    shard.await_log(0, "the host has undone its dropped transactions");
+    shard.take_lines(0).for_each(drop);
+    shard.await_line(0, EXECUTES);
+
+    shard[0].signal(Signal::TERM);
+    shard.await_line(0, REPORTS);
+    let timeout = shard.timeout();
+    assert_eq!(shard[0].await_exit(timeout).code(), Some(1));
+    assert!(shard[0].log().contains("the report counts transactions that a failover has dropped"));
 }
 
 fn a_timed_dbtest_ends_in_a_cluster_on_a_stand_in() {
