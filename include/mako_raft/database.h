@@ -67,16 +67,16 @@ struct DatabaseOptions {
 class Database : public mbta_wrapper, public std::enable_shared_from_this<Database> {
  public:
   // Opens the replica `process` of the shard that the files describe. They also give the number of
-  // workers and, with raft.cluster, of shards.
+  // workers and, with raft.cluster, of shards. It needs a data directory, unless raft.durability is
+  // `memory`.
   static std::shared_ptr<Database> open(const std::string& process,
                                         const std::vector<std::string>& files,
                                         const DatabaseOptions& options = {}) {
-    return std::shared_ptr<Database>(
-        new Database(options, /*needs_new_edits=*/true, detail::ReplicaFiles{process, files}));
+    return open_for_application(options, detail::ReplicaFiles{process, files});
   }
   // The same for an application that has filled in Mako's BenchmarkConfig.
   static std::shared_ptr<Database> open(const DatabaseOptions& options = {}) {
-    return std::shared_ptr<Database>(new Database(options, /*needs_new_edits=*/true));
+    return open_for_application(options, std::nullopt);
   }
 
   // Mako numbers tables in the order of these calls, so it must be the same in all processes, and a
@@ -361,6 +361,16 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     bool is_inside = false;
     Receipt receipt;
   };
+
+  // Only dbtest runs in memory by default, because Mako's scripts expect an empty database.
+  static std::shared_ptr<Database> open_for_application(
+      const DatabaseOptions& options, const std::optional<detail::ReplicaFiles>& replica) {
+    std::shared_ptr<Database> database(new Database(options, /*needs_new_edits=*/true, replica));
+    if (mako_raft_require_storage_choice() != MAKO_RAFT_OK) {
+      throw std::runtime_error(mako_raft_last_error());
+    }
+    return database;
+  }
 
   static WorkerState& this_worker() {
     static thread_local WorkerState state;

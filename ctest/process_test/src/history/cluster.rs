@@ -90,6 +90,7 @@ impl Cluster {
         }
         // The followers save often, and one that was away soon needs a snapshot.
         shards[ON_DISK].set("MAKO_RAFT_LOG_DISK_BYTES", "2MiB");
+        shards[IN_MEMORY].set("MAKO_RAFT_DURABILITY", "memory");
         shards[IN_MEMORY].set("MAKO_RAFT_LOG_MEMORY_BYTES", "2MiB");
         shards[IN_MEMORY].set("MAKO_RAFT_ABSENT_MS", 2000);
 

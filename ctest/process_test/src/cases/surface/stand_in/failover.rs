@@ -40,6 +40,7 @@ fn run_worker_tests(variables: &[(&str, &str)]) {
     let mut shard = Terminals::create();
     // All its tests run within this time, and one that fails may first wait for 30 seconds.
     shard.set_timeout(Duration::from_secs(100));
+    shard.set("MAKO_RAFT_DURABILITY", "memory");
     shard.configure(1, 2);
     let mut command = shard.command(0, programs::path("mako_worker"));
     command.args([shard[0].name(), "shard.yml", "unused.yml"]).envs(variables.iter().copied());
@@ -150,6 +151,7 @@ fn the_example_bank_spans_three_shards_on_a_stand_in() {
     let mut shards = create_cluster::<3>(3);
     let start = |shard: &mut Terminals, i: usize| {
         let mut command = shard.command(i, programs::path("mako_bank"));
+        command.env("MAKO_RAFT_DURABILITY", "memory");
         shard[i].start(command.args([
             &topology::process_name(i),
             "shard.yml",
@@ -191,6 +193,7 @@ fn the_example_bank_spans_three_shards_on_a_stand_in() {
 fn the_example_bank_keeps_its_durable_transactions_on_a_stand_in() {
     let mut shard = Terminals::create();
     shard.set("MAKO_RAFT_ELECTION_MS", 1000);
+    shard.set("MAKO_RAFT_DURABILITY", "memory");
     // The low 32 bits of the timestamps wrap after 730 transactions.
     shard.set("STAND_IN_COUNTER", 429_496_000);
     shard.configure(3, 2);
