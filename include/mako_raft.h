@@ -1201,6 +1201,11 @@ void mako_raft_cluster_call_failed(const struct mako_raft_cluster *cluster,
 // start in epoch 0.
 void mako_raft_cluster_finish_load(const struct mako_raft_cluster *cluster);
 
+// Reports that the database has more than an initial load. Call it while applying such a log, and
+// while loading such a snapshot. If the shard has not joined the cluster, its data is that of a
+// single shard. This replica then does not lead, so the shard still works without the cluster file.
+void mako_raft_cluster_note_transactions(const struct mako_raft_cluster *cluster);
+
 // Turns on failover with a watermark (docs/failover.md). `*callbacks` is copied, and replaces the
 // leader, follower and pause callbacks. Logs are submitted with mako_raft_submit, between a start
 // and the return of the next stop. Any refused log stops execution, and the replica then loads a

@@ -87,6 +87,11 @@ class Cluster {
   // start in epoch 0.
   void finish_load() const { mako_raft_cluster_finish_load(handle_.get()); }
 
+  // Reports that the database has more than an initial load. Call it from apply and load. If the
+  // shard has not joined the cluster, its data is that of a single shard, and this replica does not
+  // lead. It does nothing without a cluster.
+  void note_transactions() const { mako_raft_cluster_note_transactions(handle_.get()); }
+
   // Declares whether this host accepts channels. Call it with true before the host's first start.
   // With false, it also makes accept_channel return.
   void set_accepts_channels(bool accepts) const {

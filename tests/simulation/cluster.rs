@@ -2,10 +2,11 @@
 
 use mako_raft::ids::Level;
 use mako_raft::replica::output::WaitsFor;
+use mako_raft::replica::Replica;
 use mako_raft::shard::report::ClusterState;
 use mako_raft::types::cluster::{Exchange, Traffic};
 
-use crate::script::{bank, gathered, process, serving, status, step_until};
+use crate::script::{bank, gathered, process, serving, started, status, step_until};
 use crate::sim::checks::recovery::bank::{await_service, have_gathered};
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{ensure, Checked, Violation};
@@ -81,6 +82,30 @@ fn a_restored_shard_halts_the_cluster_only_at_an_address_in_its_files() -> Check
         let state = status(&world, 3).cluster.unwrap().state;
         assert_eq!(state == ClusterState::Halted, halts, "{host}");
     }
+    Ok(())
+}
+
+#[test]
+fn a_shard_whose_host_has_transactions_does_not_join() -> Checked {
+    let mut world = started(Plan { shards: 2, ..bank(0, &[Feature::Cluster, Feature::Undo]) });
+    let note_transactions = |world: &mut World| {
+        for machine in world.members(0) {
+            world.ask(machine, Replica::note_cluster_transactions);
+        }
+    };
+    note_transactions(&mut world);
+    world.run_ms(10_000)?;
+    for machine in world.members(0) {
+        let cluster = status(&world, machine).cluster.unwrap();
+        assert!(cluster.problem.unwrap().contains("belongs to a single shard"));
+        assert!(!process(&world, machine).is_announced());
+    }
+
+    // Once a shard has joined, its transactions are those of the cluster.
+    let mut world = gathered(0, &[])?;
+    note_transactions(&mut world);
+    world.kill(0, "crash");
+    assert!(await_service(&mut world, 5_000)?);
     Ok(())
 }
 

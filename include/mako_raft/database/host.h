@@ -146,6 +146,8 @@ class Host : public FailoverHost {
 
   void apply(const CommittedLog& committed) override {
     committed.is_own ? note_watermark(committed) : give_up_leadership();
+    // The initial rows of dbtest have no timestamp, and nothing else is logged in epoch 0.
+    if (committed.timestamp != 0) epoch_.cluster().note_transactions();
     const std::string_view log(committed.data, committed.size);
     if (TableMarker::is_one(log)) {
       if (committed.timestamp <= committed.cut) record_tables(TableMarker::decode(log));
@@ -216,7 +218,12 @@ class Host : public FailoverHost {
 
   // A live scan is safe because replay keeps the newest write, and no row that is deleted meanwhile
   // is purged.
-  void save(SnapshotWriter& writer) { save_tables(tables_, flags(), writer); }
+  void save(SnapshotWriter& writer) {
+    ShardFlags saved = flags();
+    // A cluster file that was given to a single shard by mistake must leave no trace.
+    if (saved.names) saved.is_wide = is_marked_wide_;
+    save_tables(tables_, saved, writer);
+  }
 
   void load(SnapshotReader& reader) {
     give_up_leadership();
@@ -228,6 +235,8 @@ class Host : public FailoverHost {
       purger_.note_deletion(0, table, row.key, row.timestamp);
     }));
     is_populated_ = loaded.is_populated;
+    // A snapshot of epoch 0 is wide, and has no names.
+    if (loaded.names || !loaded.is_wide) epoch_.cluster().note_transactions();
   }
 
   uint64_t digest() { return hash_tables(tables_, flags()); }
@@ -312,10 +321,20 @@ class Host : public FailoverHost {
     const RcuScope one_for_all_rows;
     for_each_write(batch, newest, [&](int id, const RowView& row) {
       if (row.timestamp > committed.cut) return;
+      require_own_table(id);
       if (!committed.is_own) tables_.put_if_newer(id - id_offset_, row);
       if (row.value != kTombstone) return;
       purger_.note_deletion(committed.partition, id - id_offset_, row.key, row.timestamp);
     });
+  }
+
+  void require_own_table(int id) {
+    if (id - id_offset_ >= kFirstTable && id - id_offset_ <= kLastTable) return;
+    constexpr const char* kCause =
+        "the data belongs to a shard with another number; restart this replica with the "
+        "raft.cluster that wrote the data, or with none if it was a single shard";
+    fail(kCause);
+    throw std::runtime_error(kCause);
   }
 
   void rewind(int table, std::string_view key, uint64_t cut) {
@@ -360,9 +379,10 @@ class Host : public FailoverHost {
     sync_util::sync_logger::setSingleWatermark(static_cast<uint32_t>(watermark()));
   }
 
-  void set_wide(bool is_wide) {
+  void set_wide(bool is_marked) {
+    is_marked_wide_ = is_marked;
     // No replica of a cluster has ever had narrow timestamps.
-    is_wide = is_wide || static_cast<bool>(epoch_.cluster());
+    const bool is_wide = is_marked || static_cast<bool>(epoch_.cluster());
     if (is_wide && !has_new_edits_) {
       throw std::runtime_error(
           "the shard has passed 420 million transactions, so this Mako needs the edits for wide "
@@ -400,6 +420,8 @@ class Host : public FailoverHost {
   Outcomes outcomes_;
   std::deque<Partition> partitions_;
   std::atomic<bool> is_wide_{false};
+  // By a log or a snapshot, and not only because of the cluster file.
+  std::atomic<bool> is_marked_wide_{false};
   std::atomic<uint64_t> newest_stored_{0};
   std::atomic<uint64_t> undo_floor_{0};
   // The transaction for which the last early flush was made.

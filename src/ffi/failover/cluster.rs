@@ -156,3 +156,12 @@ pub unsafe extern "C" fn mako_raft_cluster_finish_load(cluster: *const mako_raft
     // SAFETY: null or a live handle.
     unsafe { with(cluster, Cluster::finish_load) }
 }
+
+/// Reports that the database has more than an initial load. Call it while applying such a log, and
+/// while loading such a snapshot. If the shard has not joined the cluster, its data is that of a
+/// single shard. This replica then does not lead, so the shard still works without the cluster file.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn mako_raft_cluster_note_transactions(cluster: *const mako_raft_cluster) {
+    // SAFETY: null or a live handle.
+    unsafe { with(cluster, Cluster::note_transactions) }
+}

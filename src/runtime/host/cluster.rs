@@ -32,6 +32,7 @@ struct Shared {
     /// The host's requests that the replica has not seen yet.
     failed: AtomicU64,
     is_loaded: AtomicBool,
+    has_transactions: AtomicBool,
     wakeup: Mutex<Option<Arc<Wakeup>>>,
 }
 
@@ -96,6 +97,16 @@ impl Cluster {
         self.wake();
     }
 
+    /// Reports that the database has more than an initial load. Call it from `apply` and `load`.
+    ///
+    /// If the shard has not joined the cluster, its data is that of a single shard. This replica then
+    /// does not lead, so the shard still works without the cluster file.
+    pub fn note_transactions(&self) {
+        if !self.0.has_transactions.load(Ordering::Acquire) {
+            self.0.has_transactions.store(true, Ordering::Release);
+        }
+    }
+
     /// Declares whether this host accepts channels. Call it with `true` before the host's first
     /// start. With `false`, it also makes [`Self::accept_channel`] return.
     pub fn set_accepts_channels(&self, accepts: bool) {
@@ -158,6 +169,7 @@ impl Cluster {
             has_completed_backup: false.into(),
             failed,
             is_loaded,
+            has_transactions: false.into(),
             wakeup,
         }))
     }
@@ -250,6 +262,10 @@ impl Cluster {
         if self.0.is_loaded.load(Ordering::Acquire) {
             self.0.is_loaded.store(false, Ordering::Relaxed);
             replica.end_cluster_epoch(0);
+        }
+        // Read last, so that the replica never sees the end of a load without the replay before it.
+        if self.0.has_transactions.load(Ordering::Acquire) {
+            replica.note_cluster_transactions();
         }
     }
 }

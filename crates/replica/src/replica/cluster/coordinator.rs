@@ -108,6 +108,8 @@ pub struct Cluster {
     place: Place,
     incarnation: u32,
     accepts_channels: bool,
+    /// The host's database has more than an initial load.
+    has_transactions: bool,
     reports: Reports,
     stage: Stage,
     /// The host or an operator has asked for a planned end of this leadership's epoch.
@@ -124,6 +126,7 @@ impl Cluster {
         Self {
             incarnation: run.tag(),
             accepts_channels: false,
+            has_transactions: false,
             reports: Reports::new(place.shard, place.shards),
             place,
             stage: Stage::Outside,
@@ -138,7 +141,15 @@ impl Cluster {
         &self.place
     }
 
+    pub fn has_transactions(&self) -> bool {
+        self.has_transactions
+    }
+
     // Events.
+
+    pub fn note_transactions(&mut self) {
+        self.has_transactions = true;
+    }
 
     pub fn set_accepts_channels(&mut self, accepts: bool) {
         self.accepts_channels = accepts;

@@ -62,7 +62,7 @@ pub struct View<'a> {
     pub unelected: &'a BTreeMap<MemberId, Time>,
     /// `None` without a cluster file.
     pub cluster: Option<&'a Cluster>,
-    /// The Raft log belongs to a cluster, and the cluster file is missing or says otherwise.
+    /// The cluster file, or its absence, contradicts the data.
     pub is_misplaced: bool,
 }
 

@@ -184,7 +184,7 @@ impediments! {
              and upgrade all replicas, and remove raft.level_max"
         ),
     }
-    /// Its configuration does not match the cluster in its Raft log.
+    /// Its configuration does not match the cluster, or the single shard, that its data belongs to.
     WrongCluster: Counts::No(Shortfall::WrongCluster) => {
         candidacy: Candidacy::Unfit,
         announcement: Announcement::Blocked,

@@ -61,6 +61,13 @@ impl Replica {
         }
     }
 
+    /// The host's database has more than an initial load, so the shard must have joined already.
+    pub fn note_cluster_transactions(&mut self) {
+        if let Some(cluster) = &mut self.cluster {
+            cluster.note_transactions();
+        }
+    }
+
     /// Asks for a planned end of `epoch`, if this host executes it. For epoch 0, that means that the
     /// initial load is complete. Returns whether the request was taken.
     pub fn end_cluster_epoch(&mut self, epoch: u64) -> bool {
@@ -144,8 +151,11 @@ impl Replica {
     }
 
     pub(super) fn is_misplaced(&self) -> bool {
-        let configured = self.cluster.as_deref().map(Cluster::place);
-        self.cluster_epoch().is_some_and(|it| configured != Some(&it.place))
+        let cluster = self.cluster.as_deref();
+        match self.cluster_epoch() {
+            Some(epoch) => cluster.map(Cluster::place) != Some(&epoch.place),
+            None => cluster.is_some_and(Cluster::has_transactions),
+        }
     }
 
     fn cluster_view(&self) -> View<'_> {
@@ -190,25 +200,31 @@ impl Replica {
     }
 
     pub(super) fn cluster_status(&self) -> Option<ClusterStatus> {
-        let Some(epoch) = self.cluster_epoch().filter(|_| self.is_misplaced()) else {
+        if !self.is_misplaced() {
             return Some(self.cluster.as_deref()?.status(&self.cluster_view()));
+        }
+        let (epoch, configured) =
+            (self.cluster_epoch(), self.cluster.as_deref().map(Cluster::place));
+        let place = epoch.map(|epoch| &epoch.place).or(configured)?;
+        let (owner, remedy) = match epoch {
+            Some(_) => (place.to_string(), "with the right cluster file"),
+            None => ("a single shard".to_owned(), "without raft.cluster"),
         };
-        let configured = match &self.cluster {
-            Some(cluster) => format!("its cluster file makes it {}", cluster.place()),
+        let setting = match configured {
+            Some(place) => format!("its cluster file makes it {place}"),
             None => "raft.cluster is not set".to_owned(),
         };
         Some(ClusterStatus {
-            place: epoch.place.clone(),
+            place: place.clone(),
             state: ClusterState::Halted,
-            epoch: epoch.opening.epoch,
-            watermark: epoch.released,
-            waits_for: Some(epoch.place.shard),
+            epoch: epoch.map_or(0, |epoch| epoch.opening.epoch),
+            watermark: epoch.map_or(0, |epoch| epoch.released),
+            waits_for: Some(place.shard),
             failing_calls: None,
             interruption: None,
             problem: Some(format!(
-                "This replica cannot lead, because its data belongs to {}, but {configured}; \
-                 restart it with the right cluster file",
-                epoch.place
+                "This replica cannot lead, because its data belongs to {owner}, but {setting}; \
+                 restart it {remedy}"
             )),
         })
     }

@@ -2,6 +2,7 @@
 //!
 //! - `failover.rs`: `dbtest` and the example bank. Start here
 //! - `timed_runs.rs`: `dbtest` as Mako's scripts run it
+//! - `settings.rs`: a missing data directory, and a cluster file that does not fit the data
 //! - `peers/`: replicas that take commands, and the calls of earlier versions, for the other tests
 //! - `purging.rs`, `tables.rs`, `calls.rs`: deleted rows, the order of tables, and other shards
 
@@ -16,13 +17,21 @@ mod calls;
 mod failover;
 mod peers;
 mod purging;
+mod settings;
 mod tables;
 mod timed_runs;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    [failover::CASES, timed_runs::CASES, purging::CASES, tables::CASES, calls::CASES]
-        .into_iter()
-        .flatten()
+    [
+        failover::CASES,
+        timed_runs::CASES,
+        settings::CASES,
+        purging::CASES,
+        tables::CASES,
+        calls::CASES,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 /// Configures shards with two partitions, and starts nothing. Mako's file is `mako.txt`.
