@@ -210,7 +210,7 @@ enum mako_raft_status
     // be. It is safe to submit it again.
     MAKO_RAFT_LOST = 9,
     // From mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now. From a
-    // channel: its cluster epoch has ended.
+    // channel: its cluster epoch has ended. From mako_raft_shard_backup: the backup may be stale.
     MAKO_RAFT_UNAVAILABLE = 10,
     // Only from mako_raft_receipt_wait: the log was accepted, and this replica will never learn or
     // apply its result. It may be committed, so submitting it again may apply it twice.
@@ -1653,10 +1653,12 @@ mako_raft_status mako_raft_shard_check(const struct mako_raft_shard *shard,
 // Writes a backup for `mako-raft restore`, with everything committed so far. The file appears only
 // when it is complete and durable. `*index` is its last entry of the Raft log; `index` may be null.
 // The replica may have to catch up first, and in memory to take a snapshot. The timeout limits only
-// those waits. Without a leader, the backup has what this replica has, and a warning is logged.
+// those waits.
 //
-// Errors: MAKO_RAFT_ORDER if this replica is not a current member or cannot supply a complete backup,
-// and inside a callback; MAKO_RAFT_IO if the file exists or cannot be written.
+// Errors: MAKO_RAFT_UNAVAILABLE if no leader confirms the commit index within five seconds. The file is
+// then kept, but may lack acknowledged logs. The other errors leave no file: MAKO_RAFT_ORDER if this
+// replica belongs to a cluster, is not a current member or cannot supply a complete backup, and inside
+// a callback; MAKO_RAFT_IO if the file exists or cannot be written.
 mako_raft_status mako_raft_shard_backup(const struct mako_raft_shard *shard,
                                         const char *path,
                                         int64_t timeout_ms,

@@ -182,6 +182,16 @@ static void recovery(mako_raft_shard *follower, const char *directory) {
   CHECK(strstr(mako_raft_last_error(), "no new cluster is needed") != NULL);
 }
 
+static void a_backup_without_a_majority_is_kept_and_is_an_error(struct replica *shard,
+                                                                const char *directory) {
+  char path[4096];
+  snprintf(path, sizeof path, "%s/stale", directory);
+  CHECK(mako_raft_shard_shutdown(shard[0].shard) == MAKO_RAFT_OK);
+  CHECK(mako_raft_shard_backup(shard[1].shard, path, TIMEOUT_MS, NULL) == MAKO_RAFT_UNAVAILABLE);
+  CHECK(strstr(mako_raft_last_error(), "cannot confirm") != NULL);
+  CHECK(remove(path) == 0);
+}
+
 int main(int argc, char **argv) {
   static struct replica shards[2][REPLICAS];
   CHECK(argc == 2);
@@ -215,5 +225,6 @@ int main(int argc, char **argv) {
   recovery(running[1].shard, argv[1]);
   administration(running);
   CHECK(add(&running[1], 7) == 80);
+  a_backup_without_a_majority_is_kept_and_is_an_error(running, argv[1]);
   return 0;
 }

@@ -9,7 +9,7 @@ use super::format::Summary;
 use super::memory::Fetch;
 use crate::ids::LogIndex;
 
-/// Long enough for an election. After it, the backup proceeds with a warning.
+/// Long enough for an election. After it, the backup is taken, but is not a success.
 pub const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// How every release answers a request that it does not have.
 pub const UNKNOWN_REQUEST: &str = "unknown backup request";
@@ -111,8 +111,8 @@ impl Freshness {
         }
     }
 
-    /// `None` for a current backup, which alone counts as the last one.
-    pub fn warning(&self) -> Option<String> {
+    /// Why the backup may be stale. Only one without a doubt is a success, and counts as the last.
+    pub fn doubt(&self) -> Option<String> {
         let (Self::Behind(reason) | Self::Unconfirmed(reason)) = self else { return None };
         Some(format!(
             "cannot confirm that the backup is current: {reason}. It may lack acknowledged logs, \
@@ -146,10 +146,10 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_release_causes_a_warning_and_any_other_refusal_an_error() {
+    fn an_earlier_release_causes_a_doubt_and_any_other_refusal_an_error() {
         let refused = |text: &str| Freshness::wait(&|_| Err(text.to_owned()), Duration::MAX);
-        let warning = refused("unknown backup request").unwrap().warning().unwrap();
-        assert!(warning.contains("earlier release"), "{warning}");
+        let doubt = refused("unknown backup request").unwrap().doubt().unwrap();
+        assert!(doubt.contains("earlier release"), "{doubt}");
         assert!(refused("p1 was removed").is_err());
     }
 }

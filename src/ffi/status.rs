@@ -32,7 +32,7 @@ pub enum mako_raft_status {
     /// be. It is safe to submit it again.
     MAKO_RAFT_LOST = 9,
     /// From mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now. From a
-    /// channel: its cluster epoch has ended.
+    /// channel: its cluster epoch has ended. From mako_raft_shard_backup: the backup may be stale.
     MAKO_RAFT_UNAVAILABLE = 10,
     /// Only from mako_raft_receipt_wait: the log was accepted, and this replica will never learn or
     /// apply its result. It may be committed, so submitting it again may apply it twice.

@@ -23,7 +23,7 @@ pub enum Error {
     QueueFull(String),
     /// The log was accepted, but is not committed and never will be. It is safe to submit it again.
     Lost,
-    /// This replica cannot serve a linearizable read now.
+    /// This replica cannot serve a linearizable read now, or cannot confirm that a backup is current.
     Unavailable(String),
     /// The operation did not end in time, and may still take effect.
     Unfinished(String),

@@ -587,16 +587,16 @@ impl Shard {
     /// everything that the shard had committed before this call, and commits continue meanwhile. The
     /// file appears only when it is complete and durable, and never replaces another.
     ///
-    /// If no leader confirms the commit index within five seconds, the backup has what this replica
-    /// has. It then logs a warning, and does not count as the last backup.
-    ///
     /// The replica may have to catch up first, and in memory to take a snapshot. `timeout` limits
     /// only those waits.
     ///
     /// # Errors
-    /// [`Error::Refused`] if this replica is not a current member, cannot supply a complete backup in
-    /// time or needs the disk space that the backup holds,
-    /// and [`Error::Io`] if the file exists or cannot be written.
+    /// [`Error::Unavailable`] if no leader confirms the commit index within five seconds. The file is
+    /// then kept, because it may be the best that exists, but it may lack acknowledged logs.
+    ///
+    /// The other errors leave no file: [`Error::Refused`] if this replica belongs to a cluster, is not
+    /// a current member, cannot supply a complete backup in time or needs the disk space that the
+    /// backup holds, and [`Error::Io`] if the file exists or cannot be written.
     pub fn backup(&self, path: impl AsRef<Path>, timeout: Duration) -> Result<u64, Error> {
         let mut file = BackupFile::create(path.as_ref(), |_| ()).map_err(Error::Io)?;
         self.write_backup(&mut file, timeout)
@@ -605,21 +605,16 @@ impl Shard {
     /// Writes the same backup to a stream, and flushes it.
     ///
     /// # Errors
-    /// As [`Shard::backup`]. What has been written by then must be discarded.
+    /// As [`Shard::backup`]. After any error but [`Error::Unavailable`], discard what has been written.
     pub fn backup_to(&self, output: impl Write, timeout: Duration) -> Result<u64, Error> {
         self.write_backup(&mut Stream(output), timeout)
     }
 
     fn write_backup(&self, output: &mut dyn Output, timeout: Duration) -> Result<u64, Error> {
         self.check_command("a backup")?;
-        let snapshot = || self.snapshot(timeout);
-        super::backup::local::write(
-            &self.instance,
-            &self.replica_status()?,
-            timeout,
-            &snapshot,
-            output,
-        )
+        // A replica that has ended answers with its own error.
+        self.replica_status()?;
+        super::backup::local::write(&self.instance, timeout, &|| self.snapshot(timeout), output)
     }
 
     /// Lets this replica continue alone after a majority is lost for good, and waits until it leads.

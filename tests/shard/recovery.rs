@@ -87,6 +87,20 @@ fn a_replica_in_memory_takes_a_snapshot_if_it_cannot_set_its_entries_aside() {
 }
 
 #[test]
+fn a_backup_that_no_leader_confirms_is_kept_but_is_an_error() {
+    let layout = Layout::new();
+    let [a, b, c] = Replica::start_all(&layout, Execution::AfterCommit);
+    a.write(0, "log").unwrap();
+    c.read(0);
+    shut_down_all([&a, &b]);
+    let path = layout.path("backup");
+    let result = c.shard.backup(&path, SOON);
+    assert!(matches!(&result, Err(Error::Unavailable(why)) if why.contains("cannot confirm")));
+    assert!(verify(&fs::read(path).unwrap()).last.0 > 0);
+    assert_eq!(c.shard.report().last_backup_age_seconds, None);
+}
+
+#[test]
 fn a_removed_replica_is_not_backed_up() {
     let layout = Layout::new();
     let replicas = Replica::start_all(&layout, Execution::AfterCommit);

@@ -118,8 +118,8 @@ impl Bank {
         Backup { before, child: command.spawn().unwrap(), is_piped, head: Vec::new() }
     }
 
-    /// Waits for the command. A backup must be intact if it has succeeded. Without a warning, it must
-    /// also restore with every transfer that was acknowledged before it began.
+    /// Waits for the command. A backup that was kept must be intact. After status 0, it must also
+    /// restore with every transfer that was acknowledged before it began.
     #[track_caller]
     pub fn finish(&self, Backup { before, child, is_piped, head }: Backup) -> (Outcome, String) {
         let output = child.wait_with_output().unwrap();
@@ -130,11 +130,13 @@ impl Bank {
             text += &String::from_utf8_lossy(&output.stdout);
         }
         assert!(matches!(output.status.code(), None | Some(0 | 1 | 3)), "{text}");
-        if !output.status.success() {
+        let is_unconfirmed = text.contains("cannot confirm that the backup is current");
+        assert!(!(is_unconfirmed && output.status.success()), "{text}");
+        if !output.status.success() && !is_unconfirmed {
             return (Outcome::Failed, text);
         }
         self.shards.tool(&format!("log verify {FILE}"), 0);
-        if text.contains("warning: cannot confirm") {
+        if is_unconfirmed {
             return (Outcome::Unconfirmed, text);
         }
         self.audit(&before);

@@ -226,10 +226,12 @@ pub unsafe extern "C" fn mako_raft_shard_check(
 /// Writes a backup for `mako-raft restore`, with everything committed so far. The file appears only
 /// when it is complete and durable. `*index` is its last entry of the Raft log; `index` may be null.
 /// The replica may have to catch up first, and in memory to take a snapshot. The timeout limits only
-/// those waits. Without a leader, the backup has what this replica has, and a warning is logged.
+/// those waits.
 ///
-/// Errors: MAKO_RAFT_ORDER if this replica is not a current member or cannot supply a complete backup,
-/// and inside a callback; MAKO_RAFT_IO if the file exists or cannot be written.
+/// Errors: MAKO_RAFT_UNAVAILABLE if no leader confirms the commit index within five seconds. The file is
+/// then kept, but may lack acknowledged logs. The other errors leave no file: MAKO_RAFT_ORDER if this
+/// replica belongs to a cluster, is not a current member or cannot supply a complete backup, and inside
+/// a callback; MAKO_RAFT_IO if the file exists or cannot be written.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_shard_backup(
     shard: *const mako_raft_shard,

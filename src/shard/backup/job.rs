@@ -99,8 +99,8 @@ impl Job {
         if self.goal == Goal::Confirmed {
             let fetch =
                 |request: &str| self.check_cancellation().and_then(|()| replica.fetch(request));
-            if let Some(warning) = Freshness::wait(&fetch, Duration::MAX)?.warning() {
-                log::warn!("{warning}");
+            if let Some(doubt) = Freshness::wait(&fetch, Duration::MAX)?.doubt() {
+                log::warn!("{doubt}");
                 self.is_unconfirmed.store(true, Ordering::Relaxed);
             }
         }

@@ -12,19 +12,24 @@ use rustix::process::{getrlimit, Resource};
 use super::{ask, Backups};
 use crate::backup::{self, BackupError, DirectorySource, Freshness, Output, RunningReplica};
 use crate::ids::LogIndex;
-use crate::replica::output::Status;
 use crate::shard::{Error, Instance};
 use crate::storage::disk::DiskError;
 use crate::sys::descriptors;
 
-/// Writes and commits a backup of the replica that has this `status`. Returns its last entry.
+/// Writes and commits a backup of the replica. Returns its last entry.
 pub(in crate::shard) fn write(
     instance: &Instance,
-    status: &Status,
     timeout: Duration,
     snapshot: &dyn Fn() -> Result<u64, Error>,
     output: &mut dyn Output,
 ) -> Result<u64, Error> {
+    if instance.cluster.is_some() {
+        return Err(Error::Refused(
+            "this shard belongs to a cluster, and a backup of one shard would not match the others; \
+             run mako-raft backup with the cluster file"
+                .to_owned(),
+        ));
+    }
     let replica = Local::new(instance, snapshot);
     let freshness = Freshness::wait(&|it| replica.fetch(it), timeout).map_err(Error::Refused)?;
     if let Freshness::Behind(reason) = freshness {
@@ -34,16 +39,12 @@ pub(in crate::shard) fn write(
         backup::from_replica(&replica, &instance.live.get().settings, output).map_err(error)?;
     freshness.check(&summary).map_err(Error::Refused)?;
     output.commit().map_err(|cause| error(cause.into()))?;
-    match freshness.warning() {
-        Some(warning) => log::warn!("{warning}"),
-        None => instance.last_backup.record(),
+    if let Some(doubt) = freshness.doubt() {
+        return Err(Error::Unavailable(format!(
+            "{doubt}. It is complete and can be restored; take another once the shard has a leader"
+        )));
     }
-    if status.cluster.is_some() {
-        log::warn!(
-            "backup: it will not match the backups of the other shards; back up a cluster with \
-             mako-raft backup and the cluster file"
-        );
-    }
+    instance.last_backup.record();
     Ok(summary.last.0)
 }
 

@@ -305,7 +305,9 @@ pub struct AcceptLoss {
     memory may first take a snapshot. With -r instead of -f, it reads the data directory of a stopped replica.\n\n\
     With a cluster file, run it on the machine of any leader. The cluster pauses once, and the directory after -o gets a \
     file for each shard, and then a manifest. Without --operator, if a shard's leader is on another machine, it \
-    exits with 3 and prints the command to run there.")]
+    exits with 3 and prints the command to run there.\n\n\
+    Exit status: 0 the backup has every log that was committed when it began, or with -r, every log that this replica knew \
+    to be committed; 3 the backup was written but may be stale, the replica has not caught up, or parts are missing; 1 it failed.")]
 pub struct Backup {
     /// A configuration file of the shard; repeat -f for several. For a shard without files, a
     /// replica's data directory or control socket

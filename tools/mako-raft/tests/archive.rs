@@ -45,6 +45,17 @@ fn an_entry_is_found_and_restored_from_a_directory_a_backup_and_an_archive() {
     shard.expect(0, &["log", "verify", &archive], "files are intact");
     let restore = ["restore", "-P", "p1", "-r", &shard.argument("unused"), "--time", "1s ago"];
     shard.once(1, &[&restore[..], &[&backup]].concat(), &["is not an archive"]);
+
+    // A search that could not read everything is not a success, whatever it has found.
+    let mut chains = fs::read_dir(&archive).unwrap().map(|it| it.unwrap().path());
+    let files = fs::read_dir(chains.find(|it| it.is_dir()).unwrap()).unwrap();
+    for file in files.map(|it| it.unwrap().path()) {
+        if file.extension().is_some_and(|it| it != "backup") {
+            fs::write(file, "damaged").unwrap();
+        }
+    }
+    let search = ["log", "show", &archive, "--find", "log", "--count", "1000000"];
+    shard.expect(1, &search, "Entries may be missing");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Backups at random moments among faults. Each that succeeds without a warning must restore with
+//! Backups at random moments among faults. Each that succeeds must restore with
 //! every transfer that was acknowledged before it began, and no replica may stop.
 
 use std::collections::BTreeMap;

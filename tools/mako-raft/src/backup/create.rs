@@ -40,16 +40,30 @@ pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
     };
     // This erases the progress line.
     drop(output);
-    if let Some(warning) = freshness.warning() {
-        crate::complain(&format!("warning: {warning}"));
-    }
     let text = format!("Wrote a {}.\n{note}", describe(&summary));
     if is_standard(&arguments.output) {
         // The backup is complete whether or not anyone reads this.
         let _ = std::io::stderr().write_all(text.as_bytes());
-        return Ok(String::new());
+    } else {
+        crate::print(&text);
     }
-    Ok(text)
+    match freshness.doubt() {
+        None => {}
+        // The operator has asked for the contents of a directory, which nothing could confirm.
+        Some(doubt) if arguments.data_dir.is_some() => {
+            crate::complain(&format!("warning: {doubt}"))
+        }
+        Some(doubt) => return Err(unconfirmed(&doubt)),
+    }
+    Ok(String::new())
+}
+
+/// The outcome of a backup that is complete, but may be stale.
+pub fn unconfirmed(doubt: &str) -> Unfinished {
+    Unfinished::NotYet(format!(
+        "{doubt}. It was kept, because it may be the best that exists. Take another once mako-raft \
+         status shows one leader."
+    ))
 }
 
 fn from_directory(data_dir: &Path, output: &mut Output) -> Result<Stored, Unfinished> {
@@ -109,7 +123,7 @@ fn from_replica(arguments: &Backup, output: &mut Output) -> Result<Stored, Unfin
                 match replica.copy(output).and_then(|it| freshness.check(&it).map(|()| it)) {
                     Ok(summary) => {
                         commit(output)?;
-                        if freshness.warning().is_none() {
+                        if freshness.doubt().is_none() {
                             // If this fails, the status shows an older backup.
                             let _ = replica.fetch("current");
                         }

@@ -28,7 +28,7 @@ use mako_raft::helper::status::{human_age, human_size};
 use mako_raft::types::cluster::{Opening, Place};
 use mako_raft::types::snapshot::Provenance;
 
-pub use create::{raise_file_limit, run as create};
+pub use create::{raise_file_limit, run as create, unconfirmed};
 pub use import::run as import;
 pub use restore::run as restore;
 pub use retained::Retained;

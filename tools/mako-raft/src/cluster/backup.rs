@@ -6,14 +6,17 @@
 use std::time::Instant;
 
 use bytes::Buf as _;
-use mako_raft::backup::Output as _;
+use mako_raft::backup::{Freshness, Output as _};
+use mako_raft::helper::status::human_age;
 use mako_raft::types::cluster::Place;
 
 use super::{in_parallel, worst, Cluster, POLL_INTERVAL};
 use crate::arguments::Backup;
 use crate::ask::{self, Socket};
-use crate::backup::{is_standard, BackupSet, Output, Part, Progress, Retained};
-use crate::replicas::Replicas;
+use crate::backup::{
+    dispute, is_standard, unconfirmed, BackupSet, Output, Part, Progress, Retained,
+};
+use crate::replicas::{Observed, Replicas, Timeout};
 use crate::{operator, Unfinished};
 
 /// Parts that are gathered later than this do not count as a fresh backup. Leaders keep them an hour.
@@ -67,10 +70,32 @@ pub fn run(cluster: &Cluster, arguments: &Backup) -> Result<String, Unfinished> 
     if stored.len() < parts.len() {
         return Err(incomplete(cluster, arguments, epoch, &parts));
     }
-    if set.write_manifest(first)? && first.contents.age_seconds < FRESH_SECONDS {
+    let has_new_manifest = set.write_manifest(first)?;
+    crate::print(&format!("The backup of the cluster at epoch {epoch} is complete.\n"));
+    let age_seconds = first.contents.age_seconds;
+    if !is_new && age_seconds >= FRESH_SECONDS {
+        return Err(Unfinished::NotYet(format!(
+            "It was begun {} ago, so it lacks later logs, and does not count as the last backup. \
+             Take another, without --epoch.",
+            human_age(age_seconds)
+        )));
+    }
+    if let Some(doubt) = disputed_shard(cluster).and_then(|it| Freshness::Unconfirmed(it).doubt()) {
+        return Err(unconfirmed(&doubt));
+    }
+    if has_new_manifest && age_seconds < FRESH_SECONDS {
         in_parallel(&everywhere, |_, it| it.confirm());
     }
-    Ok(format!("The backup of the cluster at epoch {epoch} is complete.\n"))
+    Ok(String::new())
+}
+
+/// The opening of an epoch confirms one history of each shard, but a shard may have a second.
+fn disputed_shard(cluster: &Cluster) -> Option<String> {
+    let disputes = cluster.each(|number, shard| {
+        let dispute = Observed::new(shard).look(Timeout::POLL, |_, answers| dispute(answers))?;
+        Some(format!("in shard {number}, {dispute}"))
+    });
+    disputes.into_iter().flatten().next()
 }
 
 fn all<T>(results: Vec<Result<T, Unfinished>>) -> Result<Vec<T>, Unfinished> {

@@ -141,18 +141,35 @@ fn of_archive(arguments: &Show) -> Result<String, Unfinished> {
     }
     let (chains, time) = (archive.list()?.swap_remove(0), arguments.time.map(|it| it.time));
     let first = archive::listing_for(&chains, time, arguments.chain)?;
-    if arguments.find.is_none() || arguments.chain.or(arguments.from).is_some() {
-        return of_chain(first, time, arguments);
+    let mut unread = Vec::new();
+    let shown = if arguments.find.is_none() || arguments.chain.or(arguments.from).is_some() {
+        of_chain(first, time, arguments, &mut unread)
+    } else {
+        // A flood of bad writes may itself have caused a gap.
+        let first = time.map_or(0, |_| first.chain().name().number);
+        let searched = chains.iter().filter(|it| it.chain().name().number >= first);
+        let (found, failed): (Vec<_>, Vec<_>) =
+            searched.map(|it| of_chain(it, time, arguments, &mut unread)).partition(Result::is_ok);
+        if found.is_empty() { failed } else { found }.into_iter().collect()
+    };
+    if unread.is_empty() {
+        return shown;
     }
-    // A flood of bad writes may itself have caused a gap.
-    let first = time.map_or(0, |_| first.chain().name().number);
-    let searched = chains.iter().filter(|it| it.chain().name().number >= first);
-    let (found, failed): (Vec<_>, Vec<_>) =
-        searched.map(|it| of_chain(it, time, arguments)).partition(Result::is_ok);
-    if found.is_empty() { failed } else { found }.into_iter().collect()
+    crate::print(&shown.unwrap_or_default());
+    Err(format!(
+        "Entries may be missing from this output: {}. See mako-raft archive verify.",
+        unread.join("; ")
+    )
+    .into())
 }
 
-fn of_chain(listing: &Listing, time: Option<u64>, arguments: &Show) -> Result<String, Unfinished> {
+/// Adds a line to `unread` if a missing or damaged file hides entries that could have been shown.
+fn of_chain(
+    listing: &Listing,
+    time: Option<u64>,
+    arguments: &Show,
+    unread: &mut Vec<String>,
+) -> Result<String, Unfinished> {
     let from = time.map(|it| first_after(listing, it)).transpose()?.or(arguments.from);
     let start = from.or(arguments.find.as_ref().map(|_| 0)).unwrap_or_else(|| {
         listing.sequence().last().map_or(0, |it| it.through.0.saturating_sub(arguments.count) + 1)
@@ -162,14 +179,14 @@ fn of_chain(listing: &Listing, time: Option<u64>, arguments: &Show) -> Result<St
     let place = listing.chain().path().display();
     let backup = backup.ok_or_else(|| format!("{place} has no backup"))?;
     let end = listing.continuation(backup).1;
-    if listing.sequence().last().is_some_and(|it| it.through > end) {
-        crate::complain(&format!("warning: the file after entry {end} is missing"));
-    }
-    let replay = listing.replay(backup, end).map_err(String::from)?;
+    let replay = listing.replay(backup, end).map_err(String::from);
+    let replay = replay.inspect_err(|damage| unread.push(damage.clone()))?;
     let mut selection = Selection::new(replay.start(), arguments, from);
     selection.last = replay.summary().last.0;
     if let Err(damage) = selection.add_all(replay) {
-        crate::complain(&format!("warning: {damage}"));
+        unread.push(damage);
+    } else if !selection.is_full() && listing.sequence().last().is_some_and(|it| it.through > end) {
+        unread.push(format!("{place}: the file after entry {end} is missing"));
     }
     let mut previous = None;
     let lines = selection.finish(|entry, line| {

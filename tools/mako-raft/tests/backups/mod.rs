@@ -1,6 +1,7 @@
 //! `backup`, `restore` and `log verify` on interruptions, slow readers and former members.
 
 mod slow_pipe;
+mod stale;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -19,7 +20,8 @@ fn a_restore_uses_the_segment_size_of_the_replica() {
     shard.set("log_disk_bytes: 16 MiB");
     let _running = PROCESSES.map(|process| shard.start(process));
     let backup = shard.argument("backup");
-    shard.until(0, &["backup", "-P", "p1", "-o", &backup], &[]);
+    shard.once(0, &["status", "--wait", "30"], &[]);
+    shard.once(0, &["backup", "-P", "p1", "-o", &backup], &[]);
     shard.once(0, &["restore", "-P", "p1", "-r", &shard.argument("restored"), &backup], &[]);
     shard.expect(0, &["log", "verify", &shard.argument("restored")], "closed cleanly");
     let segment_bytes = |name| fs::metadata(first_segment(&shard.path(name))).unwrap().len();
@@ -31,7 +33,7 @@ fn a_backup_into_a_directory_that_cannot_be_listed_succeeds() {
     replicas::be_one_if_told();
     let shard = Shard::new();
     let _running = PROCESSES.map(|process| shard.start(process));
-    shard.until(0, &["backup", "-P", "p1", "-o", &shard.argument("first")], &[]);
+    shard.until(0, &["backup", "-P", "p1", "-o", "-"], &[]);
     let (directory, backup) = (shard.argument("drop-box"), shard.argument("drop-box/backup"));
     let set_mode =
         |mode| fs::set_permissions(&directory, fs::Permissions::from_mode(mode)).unwrap();
@@ -53,19 +55,6 @@ fn a_backup_into_a_directory_that_cannot_be_listed_succeeds() {
     set_mode(0o700);
     assert!(output.status.success(), "{output:?}");
     shard.expect(0, &["log", "verify", &backup], "intact");
-}
-
-#[test]
-fn without_a_majority_a_backup_warns_and_does_not_count() {
-    replicas::be_one_if_told();
-    let shard = Shard::new();
-    let [_leader, followers @ ..] = PROCESSES.map(|process| shard.start(process));
-    shard.until(0, &["status"], &["localhost  leader"]);
-    drop(followers);
-    let backup = shard.argument("backup");
-    shard.once(0, &["backup", "-o", &backup], &["warning: cannot confirm", "no leader"]);
-    shard.expect(0, &["log", "verify", &backup], "intact");
-    assert!(!shard.path("localhost/LAST_BACKUP").exists());
 }
 
 /// Returns when `removed` has saved the member table that completes its removal.

@@ -9,6 +9,7 @@ use crate::shards::{self, Shards};
 
 cases! {
     only_a_whole_set_of_matching_parts_is_a_backup,
+    a_backup_is_not_confirmed_while_a_shard_has_two_histories,
     a_backup_stops_at_the_limit_for_spill_files,
     a_backup_that_times_out_is_dropped_in_every_shard,
 }
@@ -47,6 +48,35 @@ fn only_a_whole_set_of_matching_parts_is_a_backup(plan: Plan) {
     shards.tool(restore, 0);
     fs::copy(other[0].path(&part(0)), shards[0].path(&part(0))).unwrap();
     assert!(shards.tool(&restore.replace("new", "newer"), 1).contains("epoch2.manifest are from"));
+}
+
+fn a_backup_is_not_confirmed_while_a_shard_has_two_histories(plan: Plan) {
+    let mut shards = Shards::start(&shards::plan(plan), 2);
+    shards.tool("backup -f cluster.yml -o backup", 0);
+    let complete = format!("backup -f cluster.yml -o backup --epoch {}", shards.epoch());
+    shards.tool(&complete, 0);
+
+    // Two replicas of shard 1 return from copies that lack what the third has committed.
+    let shard = &mut shards[1];
+    shard.all().for_each(|i| shard[i].kill());
+    (0..2).for_each(|i| shard[i].copy_data_dir());
+    shard.all().for_each(|i| shard.start(i));
+    shard.leader();
+    let committed = shard[shard.leader()].part(|it| it.replica).commit_index;
+    shard.wait("later commits", || shard[2].part(|it| it.replica).commit_index > committed + 100);
+    shard[2].kill();
+    (0..2).for_each(|i| shard[i].roll_back());
+    (0..2).for_each(|i| shard.start(i));
+    shard.wait("a leader", || (0..2).any(|i| shard[i].report().is_leader()));
+    shard.start(2);
+
+    let output = shards.wait_for("the contradiction to count", || {
+        Some(shards.try_tool(&complete)).filter(|output| !output.status.success())
+    });
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(3), "{text}");
+    assert!(text.contains("in shard 1, the replicas' histories contradict"), "{text}");
+    shards.tool("log verify backup", 0);
 }
 
 /// Shard 1 needs a snapshot for a backup, and its save does not end. Shard 0 sets entries aside meanwhile.

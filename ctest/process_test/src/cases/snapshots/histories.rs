@@ -43,7 +43,7 @@ fn a_replica_that_contradicts_a_restored_majority_stays_out(plan: Plan) {
         assert!(!text.contains("p2 is catching"), "{text}");
         assert_ne!(shard[2].page("/ready").unwrap(), "ok\n");
         assert!(shard.tool(2, "backup -f shard.yml -P p2 -o -", 1).contains("with -r"));
-        assert!(shard.tool(0, "backup -f shard.yml -o -", 0).contains("histories contradict"));
+        assert!(shard.tool(0, "backup -f shard.yml -o -", 3).contains("histories contradict"));
         shard[2].kill();
         shard.tool(2, "backup -r p2.data -o -", 0);
     }
