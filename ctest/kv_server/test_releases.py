@@ -11,7 +11,7 @@ from fixture.processes import run, wait_for
 from fixture.shard import STATUS_PORT, Replica
 
 # The value and the deadline of each key, with the commands that have changed it after the snapshot.
-CONTENTS = {
+FORMAT_1 = {
     **{b"square:%d" % i: (b"%d" % (i * i), -1) for i in range(100)},
     b"\0\xff": (b"\xff\0\r\n", -1),
     b"empty": (b"", -1),
@@ -26,8 +26,15 @@ CONTENTS = {
     b"persisted": (b"1", -1),  # PSETEX for two seconds, and PERSIST
     b"extended": (b"1", 7_000_000_001_000),  # EXPIRE in two seconds, and EXPIREAT
 }
-# Replicas of different releases compare their digests if the version is the same.
-VERSION_AND_DIGEST = ["0", "3456cae91194f44c"]
+FORMAT_2 = {
+    b"swapped": (b"new", -1),  # SET with IFEQ
+    b"kept": (b"saved", -1),  # SET with IFEQ, without effect
+    b"other": (b"new", -1),  # SET with IFNE
+    b"stays": (b"saved", -1),  # DELEX with IFNE, without effect
+    b"deadline": (b"new", 7_000_000_000_002),  # SET with IFEQ and PXAT
+    b"counter": (b"107", -1),  # SET, in a log of format 1
+    b"scanned": (b"1", -1),  # SET in a MULTI with a SCAN
+}
 
 
 def test_the_data_of_32ddbe0b_is_opened_and_takes_more(directory, program):
@@ -35,7 +42,20 @@ def test_the_data_of_32ddbe0b_is_opened_and_takes_more(directory, program):
 
     Its later logs also remove keys by DEL, GETDEL and a sweep.
     """
-    shutil.unpack_archive(Path(__file__).with_name("data_32ddbe0b.tar.xz"), directory)
+    open_and_continue(directory, program, "32ddbe0b", FORMAT_1, "3456cae91194f44c", loads=1)
+
+
+def test_the_data_of_ccefb104_is_opened_and_takes_more(directory, program):
+    """Release 0.7.0 saved a snapshot as the only voter, wrote logs of format 2, and was killed.
+
+    Those logs also remove keys by DELEX with IFEQ and by DELIFEQ. The Raft log is so short that
+    a start replays all of it.
+    """
+    open_and_continue(directory, program, "ccefb104", FORMAT_2, "2ad686fa7aa43179", loads=0)
+
+
+def open_and_continue(directory, program, release, contents, digest, loads):
+    shutil.unpack_archive(Path(__file__).with_name(f"data_{release}.tar.xz"), directory)
     file = directory / "shard.yml"
     replica = Replica("a", directory, [program("KV_SERVER"), "-f", file])
     configuration = {
@@ -62,14 +82,15 @@ def test_the_data_of_32ddbe0b_is_opened_and_takes_more(directory, program):
                 for key in client.scan()
             }
 
-    assert start_and_read() == CONTENTS
-    assert replica.snapshots_loaded() == 1
+    assert start_and_read() == contents
+    assert replica.snapshots_loaded() == loads
     table = run(program("KV_MAKO_RAFT"), "check", "-f", file)
-    assert table.splitlines()[1].split()[-2:] == VERSION_AND_DIGEST
+    # Replicas of different releases compare their digests if the version is the same.
+    assert table.splitlines()[1].split()[-2:] == ["0", digest]
     assert replica.call("INCR", "counter") == 108
     replica.stop()
 
-    assert start_and_read() == {**CONTENTS, b"counter": (b"108", -1)}
+    assert start_and_read() == {**contents, b"counter": (b"108", -1)}
     assert replica.stop(signal.SIGTERM) == 0
 
 

@@ -8,6 +8,7 @@
 mod data_32ddbe0b;
 mod data_3ac14c7c;
 mod data_9b1a0a26;
+mod data_ccefb104;
 mod data_ee264b32;
 mod host_ccefb104;
 mod support;

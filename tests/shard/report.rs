@@ -7,8 +7,8 @@ use serde_json::{json, Value};
 
 use super::fixture::{shut_down_all, Replica};
 
-/// `/status` of a leader of that release.
-const RELEASED: &str = include_str!("../releases/status_32ddbe0b.json");
+/// `/status` of a leader of that release, in a cluster that is loading. One voter has no data directory.
+const RELEASED: &str = include_str!("../releases/status_ccefb104.json");
 
 fn assert_includes(ours: &Value, theirs: &Value, path: &str) {
     match theirs {
@@ -31,9 +31,13 @@ fn every_field_of_an_earlier_release_is_read() {
     let report: Report = serde_json::from_str(RELEASED).unwrap();
     assert_includes(&json!(report), &serde_json::from_str(RELEASED).unwrap(), "");
     assert_eq!(report.role(), Some(Role::Leader));
-    assert_eq!(report.database_state, DatabaseState::Clean);
-    assert_eq!(report.published["p1"], "127.125.198.2:16379");
-    assert_eq!(report.mixed_durability.unwrap().in_memory, ["p2"]);
+    assert_eq!(report.database_state, DatabaseState::Speculative);
+    assert_eq!(report.published["b"], "127.254.0.8:6380");
+    assert_eq!(report.mixed_durability.unwrap().in_memory, ["c"]);
+    assert_eq!(report.assessment.unwrap().failure_tolerance, 1);
+    assert_eq!(report.watermark.unwrap().timestamp, 9);
+    assert_eq!(report.host_format.unwrap().writable, 1);
+    assert_eq!(report.cluster.unwrap().shards, 2);
 }
 
 #[test]

@@ -4,15 +4,13 @@
 
 pub mod history;
 
-use std::net::TcpListener;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
-use mako_raft::Shard;
+use mako_raft::{Error, Shard};
 
 use self::history::{End, Recorded, CLUSTER, SINGLE};
 use super::address::own_address;
-use super::support::{unpack, TIMEOUT};
+use super::support::{reserve_host, unpack, TIMEOUT};
 
 /// The address in the directories. `own_address` never returns it.
 pub const HOST: &str = "127.254.0.4";
@@ -24,19 +22,6 @@ pub fn unpack_directory(release: &str, shard: &Recorded, root: &Path, format: u3
     unpack(&recorded.join(shard.name), &directory);
     let meta = std::fs::read_to_string(directory.join("group-0/META")).unwrap();
     assert!(meta.contains(&format!("\nformat {format}\n")), "{meta}");
-}
-
-/// The shards of the cluster dial each other at their recorded addresses, so runs of the test on
-/// one machine must take turns. A run has its turn while it holds the result.
-pub fn reserve_host() -> TcpListener {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        match TcpListener::bind((HOST, 7000)) {
-            Ok(listener) => return listener,
-            Err(error) => assert!(Instant::now() < deadline, "cannot reserve {HOST}: {error}"),
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
 }
 
 pub fn lineage(shard: &Shard) -> String {
@@ -59,7 +44,7 @@ fn a_data_directory_of_format_5_opens_with_its_whole_history_and_takes_more() {
 
 #[test]
 fn a_compressed_cluster_of_format_6_opens_with_its_whole_history_and_takes_more() {
-    let (_turn, root) = (reserve_host(), tempfile::tempdir().unwrap());
+    let (_turn, root) = (reserve_host(HOST), tempfile::tempdir().unwrap());
     for shard in &CLUSTER {
         unpack_directory("3ac14c7c", shard, root.path(), 6);
     }
@@ -67,5 +52,7 @@ fn a_compressed_cluster_of_format_6_opens_with_its_whole_history_and_takes_more(
     let end = End { last: 405, highest: 406, slots: [203, 10], next_epoch: 4 };
     history::check_and_continue(CLUSTER, builders, end, |shards| {
         assert_eq!(shards.each_ref().map(lineage), ["729380b248b71a2d", "3dbf08175ab7e112"]);
+        let alone = shards[0].backup_to(Vec::new(), TIMEOUT);
+        assert!(matches!(alone, Err(Error::Refused(why)) if why.contains("the cluster file")));
     });
 }

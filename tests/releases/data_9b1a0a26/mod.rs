@@ -17,7 +17,8 @@ use tempfile::TempDir;
 
 use super::address::own_address;
 use super::data_3ac14c7c::history::{self, End, Recorded, CLUSTER};
-use super::data_3ac14c7c::{lineage, reserve_host, unpack_directory, HOST};
+use super::data_3ac14c7c::{lineage, unpack_directory, HOST};
+use super::support::reserve_host;
 
 fn unpack_cluster() -> (TempDir, [Builder; 2]) {
     let root = tempfile::tempdir().unwrap();
@@ -29,7 +30,7 @@ fn unpack_cluster() -> (TempDir, [Builder; 2]) {
 }
 
 fn check_and_continue(builders: [Builder; 2]) {
-    let _turn = reserve_host();
+    let _turn = reserve_host(HOST);
     let end = End { last: 405, highest: 406, slots: [203, 10], next_epoch: 5 };
     history::check_and_continue(CLUSTER, builders, end, |shards| {
         assert_eq!(shards.each_ref().map(lineage), ["c83a05dd8e8e6449", "e216ea6782f5bbab"]);

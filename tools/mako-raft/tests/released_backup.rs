@@ -1,9 +1,11 @@
-//! Backups that a release has written can be verified and restored.
+//! Backups and archives that a release has written can be verified and restored.
 
 #[path = "../../../tests/releases/data_ee264b32/history.rs"]
 mod history;
 #[path = "../../../tests/releases/data_3ac14c7c/history.rs"]
 mod history_3ac14c7c;
+#[path = "../../../tests/releases/data_ccefb104/history.rs"]
+mod history_ccefb104;
 
 use std::path::Path;
 use std::process::Command;
@@ -98,4 +100,49 @@ fn the_backup_of_a_cluster_is_restored_from_its_manifest() {
     check_and_continue(CLUSTER, builders, end, |shards| {
         assert!(shards.iter().all(|shard| shard.report().lineage().unwrap().generation == 2));
     });
+}
+
+/// Verifies and restores what release ccefb104 has written. It must end with transaction `last`.
+fn restore_from_ccefb104(name: &str, options: &[&str], last: u64) {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases/data_ccefb104");
+    let source = format!("{folder}/{name}");
+    run(&["log", "verify", &source]);
+
+    let (root, host) = (tempfile::tempdir().unwrap(), address::own_address());
+    let (member, directory) = (format!("a={host}:7001"), root.path().join("a"));
+    let shard = ["--member", &member, "--partitions", "2", "-P", "a", "--rename"];
+    run(&[&["restore", &source, "-r", directory.to_str().unwrap()], &shard[..], options].concat());
+    let builder = history_ccefb104::builder("a", &["a"], &host, root.path());
+    history_ccefb104::check_and_continue(&[builder], last, &[], |shards| {
+        assert_eq!(shards[0].report().lineage().unwrap().generation, 2);
+    });
+}
+
+#[test]
+fn a_backup_of_0_7_0_is_restored_with_its_whole_history_and_takes_more() {
+    restore_from_ccefb104("backup", &[], 104);
+}
+
+#[test]
+fn an_archive_of_format_1_is_restored_to_its_end_to_a_time_and_to_an_entry() {
+    restore_from_ccefb104("archive", &[], 104);
+    restore_from_ccefb104("archive", &["--time", "2027-01-08T15:26:50.560Z"], 100);
+    restore_from_ccefb104("archive", &["--entry", "106"], 102);
+}
+
+#[test]
+fn completing_an_old_backup_of_a_cluster_is_not_a_success() {
+    let recorded =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases/data_9b1a0a26/backup");
+    let root = tempfile::tempdir().unwrap();
+    // Only the files are needed.
+    let _ = cluster_builders(root.path(), &address::own_address());
+    for part in ["epoch4-shard0.backup", "epoch4-shard1.backup"] {
+        std::fs::copy(Path::new(recorded).join(part), root.path().join(part)).unwrap();
+    }
+    let mut command = crate::replicas::tool();
+    command.args(["backup", "-f", "cluster.yml", "--epoch", "4", "-o", "."]).current_dir(&root);
+    crate::replicas::outcome(&mut command, 3, &["is complete", "lacks later logs"]).unwrap();
+    run(&["log", "verify", root.path().to_str().unwrap()]);
+    assert!(root.path().join("epoch4.manifest").exists());
 }
