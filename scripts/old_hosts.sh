@@ -1,10 +1,12 @@
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2034,SC2154
 # Sourced by scripts/soak.sh: builds the hosts of earlier releases.
 
 # Builds today's host against an earlier library. Sets `old_host`, and `old_level` to that library's highest level.
+# From 0.7.0 on, `resting_levels` has the levels from which a shard is upgraded as well.
 # From 0.5.0 on, it also builds `$old_host.bank` in that way, and the earlier command as `$old_host.command`.
+# A directory has the release's source, or else its `include`, `libmako_raft.so` and `mako-raft`.
 build_old_host() { # COMMIT|DIRECTORY
-  local source=$1 old compile
+  local source=$1 old built compile
   if [ -d "$source" ]; then
     old=$build/ctest/snapshots/old/directory-$(realpath "$source" | cksum | cut -d ' ' -f 1)
     mkdir -p "$old"
@@ -14,7 +16,9 @@ build_old_host() { # COMMIT|DIRECTORY
     mkdir -p "$source"
     git -C "$root_dir" archive "$1" | tar -xf - -C "$source"
   fi
-  old_host=$old/host old_level=11
+  old_host=$old/host old_level=11 resting_levels=()
+  # This function came with 0.7.0.
+  ! grep -q mako_raft_has_data_dir "$source/include/mako_raft.h" || resting_levels=(0 1 10 11)
   compile=("${CXX:-g++}" -std=c++14 "$root_dir/ctest/snapshots/host/main.cc"
     "$source/include/mako_raft/raft_main_helper.cc")
   # The snapshot callbacks came with level 2, the pause callbacks after it, the failover callbacks with level 7,
@@ -32,17 +36,22 @@ build_old_host() { # COMMIT|DIRECTORY
   elif ! grep -q mako_raft_publish "$source/include/mako_raft.h"; then
     old_level=10
   fi
-  cargo build --quiet --locked --profile "$cargo_profile" --workspace --lib \
-    --manifest-path "$source/Cargo.toml" --target-dir "$source/target"
+  [ "$old_level" -ge 10 ] || compile+=(-DWITHOUT_HOST_FORMATS)
+  built=$source
+  if [ -e "$source/Cargo.toml" ]; then
+    built=$source/target/${build_type,,}
+    local targets=(--lib)
+    [ "$old_level" -lt 10 ] || targets+=(--bin mako-raft)
+    cargo build --quiet --locked --profile "$cargo_profile" --workspace "${targets[@]}" \
+      --manifest-path "$source/Cargo.toml" --target-dir "$source/target"
+  fi
   # This replaces the file instead of writing into it, because another call may be running it.
-  install "$source/target/${build_type,,}/libmako_raft.so" "$old/libmako_raft.so.0"
+  install "$built/libmako_raft.so" "$old/libmako_raft.so.0"
   "${compile[@]}" -O1 -pthread -I"$source/include" -o "$old_host.new" \
     "$old/libmako_raft.so.0" -Wl,-rpath,"$old" -ldl
   mv "$old_host.new" "$old_host"
   if [ "$old_level" -ge 10 ]; then
-    cargo build --quiet --locked --profile "$cargo_profile" --workspace --bin mako-raft \
-      --manifest-path "$source/Cargo.toml" --target-dir "$source/target"
-    install "$source/target/${build_type,,}/mako-raft" "$old_host.command"
+    install "$built/mako-raft" "$old_host.command"
     "${CXX:-g++}" -std=c++14 -O1 -pthread -I"$source/include" -o "$old_host.new" "$root_dir/ctest/snapshots/bank/main.cc" \
       "$source/include/mako_raft/raft_main_helper.cc" "$old/libmako_raft.so.0" -Wl,-rpath,"$old" -ldl
     mv "$old_host.new" "$old_host.bank"

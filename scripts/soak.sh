@@ -87,7 +87,7 @@ for_each_storage() { # SUBCOMMAND ARGUMENT...
 parse_host_options() { # MODE OPTION...
   local mode=$1 from
   storages=(disk memory) hosts=(pause reload) minutes=30
-  releases=(6391976 d8e1c2c d6cc33e ee264b32 3ac14c7c 9b1a0a26 32ddbe0b)
+  releases=(ccefb104 32ddbe0b 9b1a0a26 3ac14c7c ee264b32 d6cc33e d8e1c2c 6391976)
   while shift && [ $# -gt 0 ]; do
     case $mode:$1 in
       --slow-scan:memory | --slow-scan:--rtt | --broken-links:memory | --broken-links:--rtt)
@@ -121,7 +121,7 @@ snapshot_hosts() { # MODE OPTION...
   build_driver "$build_type" snapshot_host bank_host example_c link_emulator
   # A machine that does not allow the network ends the script here, with status 77.
   drive list >/dev/null
-  local host from lines=()
+  local host from level lines=()
   case $1 in
     --faults)
       for host in "${hosts[@]}"; do lines+=("${storages[@]/%/ $host $minutes $seed}"); done
@@ -138,6 +138,7 @@ snapshot_hosts() { # MODE OPTION...
       for from in "${releases[@]}"; do
         echo "== from $from"
         exclusively build_old_host "$from"
+        for level in "${resting_levels[@]}"; do for_each_storage upgrade-at "$old_host" "$level"; done
         for_each_storage upgrade "$old_host" "$old_level"
         [ "$old_level" -lt 10 ] || for_each_storage backup-releases "$old_host.bank" "$old_host.command" "$old_level"
       done

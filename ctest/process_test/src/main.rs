@@ -61,6 +61,7 @@ Usage: process-test list
        process-test history PROGRAM MAKO_SHARD_CONFIG FAULTS SEED [--tls] [FAULT...]
        process-test slow-scan
        process-test upgrade disk|memory OLD_HOST OLD_LEVEL
+       process-test upgrade-at disk|memory OLD_HOST 0|1|10|11
        process-test record-bursts OLD_HOST
        process-test disk MINUTES MEGABYTES SEED
        process-test rebuild MEGABYTES
@@ -140,6 +141,10 @@ fn run(arguments: &[&str]) -> Option<()> {
         ["transfer", megabytes] => soak::table::transfer_cost::run(megabytes.parse().ok()?),
         ["record-bursts", host] => bursts::record(&absolute(host).ok()?, cases::bursts::shapes()),
         ["kv", program] => soak::kv::run(&absolute(program).ok()?),
+        ["upgrade-at", place, old, level] => {
+            let (plan, new) = (plan.storage(storage(place)?), programs::path("snapshot_host"));
+            soak::upgrade::levels::run(plan, level.parse().ok()?, old.as_ref(), &new)?;
+        }
         ["upgrade", place, old, "0"] => {
             soak::first_release::run(storage(place)?, &absolute(old).ok()?)
         }

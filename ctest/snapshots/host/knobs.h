@@ -42,6 +42,7 @@ class Knobs {
       {"persisted", 0},  // Claim that the host's own files include this slot.
       {"eager", 0},      // Execute and submit on every partition right after setup2, as Mako does.
       {"undo", 0},       // Take those transactions back if their logs are refused.
+      {"format", 0},     // Declare this format, which moves the shard to level 10.
       // Read at every use.
       {"rate", 0},           // Logs per second and partition, while this process leads.
       {"log_bytes", 16384},  // The size of a log.

@@ -97,6 +97,9 @@ class Host {
       if (partition < knobs_["parts"]) register_snapshots(partition);
       if (knobs_["persisted"]) mako_raft_set_persisted(partition, knobs_["persisted"]);
     }
+#ifndef WITHOUT_HOST_FORMATS
+    if (knobs_["format"]) mako_raft_set_host_format(knobs_["format"]);
+#endif
     raft_impl::register_leader_election_callback([this](int code) {
       step_downs_ += code != 1 && workers_.leads();
       if (code == 1) inherited_logs_ = database_.logs();

@@ -64,6 +64,11 @@ impl Deployment {
         self.plan = self.plan.clone().set(key, value);
     }
 
+    /// Leaves a key at the library's default for later starts.
+    pub fn unset(&mut self, key: &str) {
+        self.plan = self.plan.clone().unset(&[key]);
+    }
+
     /// Sets knobs on the replicas that are up, and for later starts.
     pub fn set_knobs(&mut self, knobs: &str) {
         self.plan = self.plan.clone().knobs(knobs);

@@ -1,5 +1,7 @@
 //! A rolling upgrade and a rollback, under load and with compacted logs.
 
+pub mod levels;
+
 use std::fs;
 use std::path::Path;
 
