@@ -23,6 +23,7 @@ skipped=(
   a_killed_backup_leaves_ a_terminated_backup_ the_next_backup_removes_ # a test program that executes itself
   a_connection_whose_receiver_does_not_read_ only_cubic_is_replaced_ # TCP_INFO
   a_reserved_slab_causes_no_page_faults # MADV_POPULATE_WRITE
+  socket_owner:: # sock_diag and seccomp
   the_holder_is_the_child_ # a vfork that waits for the exec
 )
 cargo test "${cross[@]}" --no-fail-fast --lib --exclude=mako-raft-{library,simulator,tests} -- "${skipped[@]/#/--skip=}"

@@ -55,7 +55,7 @@ smoke_tests='
   surface.shard_class shard_class
   kv_server.(redis_cli_|redis_py_continues_|replies_agree_|nothing_is_served_|nothing_is_executed_after_a_redirect) kv_server
   kv_server.(a_start_without_a_data_|a_slip_in_|the_data_of_|a_bad_write_is_found_) kv_server
-  kv_server.(another_user_|another_machine_|a_fast_leader_) kv_server
+  kv_server.(another_user_|another_machine_|a_fast_leader_) kv_server kv_fast_clock
   kv_server.(a_database_that_outgrows_|a_leader_with_a_frozen_disk_) kv_server
   mako_kv_server.(redis_cli_|nothing_is_executed_after_a_redirect) mako_kv_server
   sqlite_service.(an_existing_database_|sql_has_the_same_) sqlite_service
