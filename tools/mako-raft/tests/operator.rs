@@ -164,8 +164,8 @@ fn a_placeholder_gives_each_process_its_own_control_socket() {
 
     // Without status ports, only its socket can show a replica.
     let shard = Shard::new();
-    shard
-        .set(&format!("status_listen: off, control_socket: {:?}", shard.place.path().join(socket)));
+    let path = shard.place.path().join(socket);
+    shard.set(&format!("durability: memory, status_listen: off, control_socket: {path:?}"));
     let checked = shard.command(&["config", "check", &shard.file()]);
     assert!(checked.status.success() && !said(&checked).contains("warning"), "{checked:?}");
     let _running = PROCESSES.map(|process| shard.start(process));

@@ -13,7 +13,8 @@ fn one_command_and_the_lines_that_it_prints_secure_a_shard() {
     let shard = Shard::new();
     let output = said(&shard.command(&["certs", "-f", &shard.file()]));
     let lines = output.split("\n\n").find(|block| block.starts_with("raft:")).expect(&output);
-    fs::write(shard.file(), fs::read_to_string(shard.file()).unwrap() + lines).unwrap();
+    let settings = fs::read_to_string(shard.file()).unwrap() + lines;
+    fs::write(shard.file(), settings + "\n  durability: memory\n").unwrap();
     let text = check(&shard, &[]).unwrap();
     assert_eq!(text.matches("is valid for another 182").count(), 3, "{text}");
     assert!(text.contains("TLS between replicas: required") && !text.contains("warning"), "{text}");

@@ -228,7 +228,8 @@ fn a_shard_beyond_loopback_without_tls_gets_a_warning() {
     fs::write(shard.file(), settings.replace("p2: 127.", "p2: 10.")).unwrap();
     let text = check(&shard, &[]).unwrap();
     assert!(text.contains("warning: a replica would refuse to start: p2 is at 10."), "{text}");
-    shard.set("tls: {mode: off}");
+    let settings = fs::read_to_string(shard.file()).unwrap();
+    fs::write(shard.file(), settings.replace("raft: {", "raft: {tls: {mode: off}, ")).unwrap();
     let text = check(&shard, &[]).unwrap();
     assert!(text.contains("neither authenticated") && !text.contains("refuse"), "{text}");
 }
