@@ -34,6 +34,8 @@ int main(int argc, char **argv) {
   mako_raft_register_for_leader(print_line, NULL, NULL, 0);
   mako_raft_register_for_follower(print_line, NULL, NULL, 0);
   mako_raft_register_leader_election_callback(print_role, NULL, NULL);
+  // This host acts only on committed logs, so a lost log does not make it diverge.
+  mako_raft_set_on_step_down(MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER);
   if (mako_raft_setup2(0, -1) != MAKO_RAFT_OK) return failed();
 
   char line[4096];

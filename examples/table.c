@@ -108,7 +108,9 @@ int main(int argc, char **argv) {
   mako_raft_register_for_leader(apply, NULL, NULL, 0);
   mako_raft_register_for_follower(apply, NULL, NULL, 0);
   mako_raft_register_leader_election_callback(print_role, NULL, NULL);
-  // The table has nothing but what `apply` was given, so a leader may save it as well.
+  // The table has nothing but what `apply` was given, so a lost log does not make it diverge, and
+  // a leader may save it as well.
+  mako_raft_set_on_step_down(MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER);
   mako_raft_register_database(0, save, load, true, NULL, NULL);
   if (mako_raft_setup2(0, -1) != MAKO_RAFT_OK) {
     fprintf(stderr, "%s\n", mako_raft_last_error());

@@ -143,7 +143,7 @@
 #define MAKO_RAFT_SAVE_LIVE_SCAN 2
 
 // For mako_raft_set_on_step_down: the host promises nothing. A former leader never loads a
-// snapshot, and needs a restart if one of its logs was lost or refused.
+// snapshot, and needs a restart before it leads again if one of its logs was lost or dropped.
 #define MAKO_RAFT_STEP_DOWN_UNKNOWN 0
 
 // The host rolls back every transaction whose log was not accepted.
@@ -154,7 +154,9 @@
 // after it go to the follower callback, so the host may see a slot twice.
 #define MAKO_RAFT_STEP_DOWN_RELOAD 2
 
-// The host's save callbacks write committed state only, even while it leads.
+// The host applies a log only after its commit, so a lost or refused log leaves no trace, and its
+// save callbacks write committed state even while it leads. If it also registers pause callbacks,
+// it executes first, and promises only that it keeps uncommitted state apart by itself.
 #define MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER 3
 
 // A kind of request: YCSB's read-modify-write.
@@ -206,8 +208,9 @@ enum mako_raft_status
     // A defect of the library: a panic was stopped at this boundary, or the replica has stopped
     // itself. Please report it with the text.
     MAKO_RAFT_INTERNAL = 8,
-    // Only from mako_raft_receipt_wait: the log was accepted, but is not committed and never will
-    // be. It is safe to submit it again.
+    // From mako_raft_receipt_wait: the log was accepted, but is not committed and never will be.
+    // It is safe to submit it again. From mako_raft_wait_for_submit and the functions that shut
+    // down: some accepted logs were not delivered here, although other replicas may have them.
     MAKO_RAFT_LOST = 9,
     // From mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now. From a
     // channel: its cluster epoch has ended. From mako_raft_shard_backup: the backup may be stale.
@@ -691,6 +694,29 @@ const char *mako_raft_last_error(void);
 // The library's version, "major.minor.patch". A static string.
 const char *mako_raft_version(void);
 
+// Declares that the program uses Mako's own startup: it ignores the results of this library, and
+// only its designated process executes, on a database that starts empty. `mako-raft prepare-mako`
+// adds this call to init_env. Call it before mako_raft_setup, in every process. It is kept across a
+// shutdown, and has these effects:
+//
+// - A failed mako_raft_setup or mako_raft_setup2 ends the process.
+// - The designated process also ends if one of its logs is lost or refused, if its replica stops
+//   itself, or if the shard has the logs of an earlier run. A partition's first empty log is the
+//   end of the run, so neither that log nor a later one counts.
+// - The other processes vote but never campaign, so a stall deposes nobody. The status reports a
+//   failure tolerance of 0.
+//
+// The process ends with status 1, after it has written the cause to standard error. Exit handlers
+// and destructors do not run, and the host's own streams are not flushed.
+//
+// `election_codes` is null, or the YAML text of raft.election_codes, such as
+// "{first: null, gained: 0, lost: null}". It replaces the default of that setting.
+//
+// Returns a mako_raft_status, as a plain integer so that Mako can declare the function without this
+// header. Errors: MAKO_RAFT_INVALID for wrong codes, MAKO_RAFT_ORDER after mako_raft_setup. Nothing
+// is declared then.
+int32_t mako_raft_declare_sole_executor(const char *election_codes);
+
 // Parses the arguments and the YAML files they name, checks them, and opens storage. Binds
 // nothing, connects nowhere, starts nothing: mako_raft_setup2 does.
 //
@@ -746,10 +772,11 @@ mako_raft_status mako_raft_setup2(int32_t action,
 // that had begun has returned when this returns, or has taken longer than raft.drain_ms (a warning).
 //
 // May be called again, after a shutdown, or without a setup: then it does nothing.
-// Errors: MAKO_RAFT_ORDER inside a callback.
+// Errors: MAKO_RAFT_ORDER inside a callback. Unless the host has a watermark, also MAKO_RAFT_LOST and
+// MAKO_RAFT_UNFINISHED, as mako_raft_wait_for_submit would return them for any partition.
 mako_raft_status mako_raft_pre_shutdown_step(void);
 
-// Stops everything: on MAKO_RAFT_OK every thread of the library has ended (but for one kind, below),
+// Stops everything: on MAKO_RAFT_OK or MAKO_RAFT_LOST every thread of the library has ended (but for one kind, below),
 // every port is released and every partition callback is forgotten (its destructor has run when the
 // call that shut down returns); the election callback is kept. Drains first where
 // mako_raft_pre_shutdown_step was not called. Bounded, with or without peers. May be called again or
@@ -762,6 +789,8 @@ mako_raft_status mako_raft_pre_shutdown_step(void);
 // Errors: MAKO_RAFT_ORDER inside a callback; MAKO_RAFT_UNFINISHED when a callback, or the destructor of
 // a thread_local object on a thread that has called back, is still running 10 s after shutdown began, or
 // 2 s after the drain where raft.drain_ms is longer (its thread is left alone, and a later setup is refused).
+// MAKO_RAFT_LOST if the shutdown is complete, but a log that this process accepted since mako_raft_setup2
+// was not delivered here. A host with a watermark never gets that, because it has acknowledged no such log.
 mako_raft_status mako_raft_shutdown(void);
 
 // Forces a new cluster. Use it on a survivor that can no longer reach a quorum because too many members
@@ -855,10 +884,10 @@ mako_raft_status mako_raft_register_outcome_callback(mako_raft_outcome_callback 
 // callback the log is accepted over the bound instead.
 //
 // A log that is submitted before the election callback has announced leadership may have been executed
-// on a stale database. If the host has declared that it executes first (mako_raft_set_on_step_down,
-// raft.on_step_down or mako_raft_register_pause), such logs are lost or refused once this process has
-// received a log that it did not submit since its setup, or a snapshot. Without a declaration they are
-// committed with a warning, and this database is then not used as a source of snapshots.
+// on a stale database. Such logs are lost or refused once this process has received a snapshot, or a log
+// that it did not submit since its setup. After the loss of any accepted log, this process does not lead
+// until its database has been replaced. Neither rule applies to a host that has declared
+// MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER.
 //
 // Every failure is counted for the partition (from setup on; the others, and those for a partition that
 // this process has no replica of, in a number that mako_raft_worker_info_stats logs) and warned about at
@@ -882,8 +911,8 @@ void mako_raft_refuse(uint32_t partition,
 
 // For a layer whose own submit function has no result, as most of Mako's C++ functions: call this
 // after a failed mako_raft_submit or after mako_raft_refuse. It records that the host was not told
-// about the refusal, so the status can show its database as diverged. Changes no counter, and works
-// in C++ thread_local destructors.
+// about the refusal, so its database has diverged. A leader then steps down, and none of its later logs
+// is committed. Changes no counter, and works in C++ thread_local destructors.
 void mako_raft_report_dropped(uint32_t partition);
 
 // Stores how many logs of `partition` have been accepted here and are neither delivered here nor
@@ -892,7 +921,11 @@ mako_raft_status mako_raft_get_outstanding_logs(uint32_t partition,
                                                 uint64_t *outstanding);
 
 // Blocks until mako_raft_get_outstanding_logs is 0 for `partition`, leadership is lost for good,
-// or the library shuts down; there is no other bound. Errors: MAKO_RAFT_INVALID for an unknown
+// or the library shuts down; there is no other bound. MAKO_RAFT_OK means that every log that the partition
+// has accepted here since mako_raft_setup2 is committed and delivered.
+//
+// Errors: MAKO_RAFT_LOST if one of them is lost, and on every later call; the outcome callback says
+// which. MAKO_RAFT_UNFINISHED if one has no outcome yet. MAKO_RAFT_INVALID for an unknown
 // partition, MAKO_RAFT_ORDER inside a callback or before setup2, MAKO_RAFT_SHUT_DOWN after a shutdown
 // without a setup2 before it (after any other it returns at once).
 mako_raft_status mako_raft_wait_for_submit(uint32_t partition);
@@ -1059,8 +1092,8 @@ mako_raft_status mako_raft_state_read(struct mako_raft_state_reader *reader,
 // Declares what the host does with executed transactions when it stops leading, as one of
 // MAKO_RAFT_STEP_DOWN_.... This overrides the setting raft.on_step_down.
 //
-// Any value but MAKO_RAFT_STEP_DOWN_UNKNOWN also declares that the host executes before it submits,
-// which restricts the logs that it may submit before it leads: see mako_raft_submit.
+// Unless the value is MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER, the library assumes that the host executes
+// a transaction before it submits the log: see mako_raft_submit.
 //
 // MAKO_RAFT_STEP_DOWN_RELOAD needs an election callback. It is ignored, with a warning, if
 // raft.election_codes silences `lost`.

@@ -61,6 +61,7 @@ smoke_tests='
   sqlite_service.(an_existing_database_|sql_has_the_same_) sqlite_service
   examples.three_replicas_and_one_is_killed_c$ example_c
   cluster.(steady|mako_model|kill_the_leader_under_load|learner|bad_input|bad_files)$ node own_names
+  cluster.(early_logs_of_a_restarted_|nothing_is_committed_after_|a_failed_start_|a_restarted_sole_|an_orderly_run_) node
   bursts.(.*a_burst|a_batch_under_the_lock) burst_host
   restarts.a_raft_log_that_a_snapshot_covers_ burst_host
   snapshots.a_frozen_bank_undoes_ bank_host

@@ -23,6 +23,10 @@
 #include "recorder.h"
 #include "test_log.h"
 
+// The two C functions that have no counterpart among Mako's declarations.
+extern "C" int32_t mako_raft_declare_sole_executor(const char *election_codes);
+extern "C" int32_t mako_raft_wait_for_submit(uint32_t partition);
+
 namespace {
 
 constexpr int kMaxPartitions = 64;
@@ -49,7 +53,7 @@ class Node {
       if (verb == "exit") break;
       static const std::set<std::string> blocking = {"submit", "wait", "await", "await_blocked", "await_elections",
                                                      "await_first_end", "pre_shutdown", "shutdown",
-                                                     "microbench", "tls_submit", "stop_load"};
+                                                     "microbench", "tls_submit", "stop_load", "wait_status"};
       if (blocking.count(verb) != 0) {
         std::thread([=] { answer(id, act(verb, arguments)); }).detach();
       } else {
@@ -95,6 +99,12 @@ class Node {
     if (verb == "noops_mark") return (send_no_ops_for_mark(number(words, 0)), "ok");
     if (verb == "noops_all") return (send_no_ops_to_all_workers(number(words, 0)), "ok");
     if (verb == "wait") return (wait_for_submit(static_cast<uint32_t>(number(words, 0))), "ok");
+    if (verb == "wait_status") {
+      return std::to_string(mako_raft_wait_for_submit(static_cast<uint32_t>(number(words, 0))));
+    }
+    if (verb == "sole_executor") return declare_sole_executor(words);
+    if (verb == "return_from_main") exit(0);
+    if (verb == "hang_at_exit") return atexit([] { for (;;) pause(); }) == 0 ? "ok" : "error";
     if (verb == "outstanding") {
       return std::to_string(get_outstanding_logs(static_cast<uint32_t>(number(words, 0))));
     }
@@ -159,6 +169,13 @@ class Node {
     std::string text = "sites";
     for (const std::string &site : sites) text += " " + site;
     return text;
+  }
+
+  // sole_executor [ELECTION_CODES...]
+  static std::string declare_sole_executor(const Words &words) {
+    std::string codes;
+    for (const std::string &word : words) codes += word + " ";
+    return std::to_string(mako_raft_declare_sole_executor(words.empty() ? nullptr : codes.c_str()));
   }
 
   std::string register_callbacks(const std::string &form, const std::string &roles, int partitions) {

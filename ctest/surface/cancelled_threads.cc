@@ -129,7 +129,7 @@ int main(int argc, char **arguments) {
   register_for_leader([](const char *, int) {}, 0);
   CHECK(setup2() == 0);
   is_waiting ? waits() : works();
-  CHECK(shutdown_paxos() == 0);
+  CHECK(shutdown_paxos() == (is_waiting ? 2 : 0));
   puts("passed");
   return 0;
 }

@@ -45,7 +45,7 @@ struct Closer {
   ~Closer() {
     if (!is_on) return;
     pre_shutdown_step();
-    if (shutdown_paxos() != 0) _exit(kShutdownFailed);
+    if (shutdown_paxos() == 1) _exit(kShutdownFailed);
   }
 } closer;
 
@@ -109,7 +109,7 @@ int main(int argc, char **arguments) {
   while (calls < kEnough) usleep(1000);
   if (way == "atexit") {
     atexit([] {
-      if (shutdown_paxos() != 0) _exit(kShutdownFailed);
+      if (shutdown_paxos() == 1) _exit(kShutdownFailed);
     });
   }
   closer.is_on = way == "destructor";

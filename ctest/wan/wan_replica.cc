@@ -204,6 +204,7 @@ int main(int argc, char** argv) {
   // setup skips its first argument.
   if (setup(argc - 2, argv + 2).empty()) return 1;
   Replica replica(shapes.at(shape), std::strtoull(argv[2], nullptr, 10));
+  set_on_step_down(MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER);
   if (setup2() != 0) std::_Exit(1);
   for (std::string line; std::getline(std::cin, line); replica.print_state(line == "commits")) {
     if (!replica.obey(line)) {

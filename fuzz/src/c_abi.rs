@@ -14,7 +14,7 @@ use mako_raft::ffi::counters::*;
 use mako_raft::ffi::last_error::mako_raft_last_error;
 use mako_raft::ffi::leadership::*;
 use mako_raft::ffi::logging::*;
-use mako_raft::ffi::mako_raft_status::{self, MAKO_RAFT_INTERNAL, MAKO_RAFT_INVALID, MAKO_RAFT_OK};
+use mako_raft::ffi::mako_raft_status::{self, MAKO_RAFT_INTERNAL, MAKO_RAFT_INVALID, MAKO_RAFT_LOST, MAKO_RAFT_OK, MAKO_RAFT_UNFINISHED};
 use mako_raft::ffi::registration::*;
 use mako_raft::ffi::setup::*;
 use mako_raft::ffi::submission::*;
@@ -151,7 +151,7 @@ pub fn run(bytes: &[u8]) {
         carry_out(&act, &mut contexts);
     }
     settled(mako_raft_pre_shutdown_step(), "pre_shutdown_step");
-    assert_eq!(mako_raft_shutdown(), MAKO_RAFT_OK, "{}", last_error());
+    shut_down();
     // What was registered and never set up waits for a life, which ends it.
     if DESTROYED.load(Ordering::Relaxed) - destroyed < contexts {
         set_up(true, None, &[Text(None), Text(None), Text(None)], false);
@@ -162,6 +162,12 @@ pub fn run(bytes: &[u8]) {
         carry_out(&null_callback, &mut contexts);
     }
     assert_eq!(DESTROYED.load(Ordering::Relaxed) - destroyed, contexts, "each context is destroyed once");
+}
+
+/// Logs are lost if the process has not led yet, or has no callback for them.
+fn shut_down() {
+    let status = mako_raft_shutdown();
+    assert!(settled(status, "shutdown") || status == MAKO_RAFT_LOST, "{}", last_error());
 }
 
 fn last_error() -> String {
@@ -224,8 +230,11 @@ fn carry_out(act: &Act, contexts: &mut usize) {
         Act::Setup2 { action, shard_index } => {
             settled(mako_raft_setup2(*action, *shard_index), "setup2");
         }
-        Act::PreShutdown => assert!(settled(mako_raft_pre_shutdown_step(), "pre_shutdown_step")),
-        Act::Shutdown => assert!(settled(mako_raft_shutdown(), "shutdown")),
+        Act::PreShutdown => {
+            let status = mako_raft_pre_shutdown_step();
+            assert!(settled(status, "pre_shutdown_step") || matches!(status, MAKO_RAFT_LOST | MAKO_RAFT_UNFINISHED));
+        }
+        Act::Shutdown => shut_down(),
         Act::Submit { log, partition, ticket, site } => submit(log, partition.number(), *ticket, *site),
         Act::Refuse { partition, reason } => {
             // SAFETY: null or with a NUL.

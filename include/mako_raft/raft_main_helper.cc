@@ -264,9 +264,10 @@ std::map<std::string, std::string> getHosts(std::string file) {
 void pre_shutdown_step() { ok_or_logged("pre_shutdown_step", mako_raft_pre_shutdown_step()); }
 
 int shutdown_paxos() {
-  if (!ok_or_logged("shutdown_paxos", mako_raft_shutdown())) return 1;
+  const mako_raft_status status = mako_raft_shutdown();
+  if (!ok_or_logged("shutdown_paxos", status) && status != MAKO_RAFT_LOST) return 1;
   destroy_config();
-  return 0;
+  return status == MAKO_RAFT_LOST ? 2 : 0;
 }
 
 // --- callbacks ----------------------------------------------------------------------------------

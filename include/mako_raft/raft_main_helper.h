@@ -7,12 +7,17 @@
 // your standard (C++11 or newer) and your allocator, and links the shared library libmako_raft.
 //
 // Order of calls: setup, the register_ functions, setup2, submissions, pre_shutdown_step,
-// shutdown_paxos. After a shutdown_paxos that returned 0, setup works again in the same process.
+// shutdown_paxos. After a shutdown_paxos that returned 0 or 2, setup works again in the same process.
 //
 // Threads: every function may be called from any thread. Calling shutdown_paxos, pre_shutdown_step or
 // wait_for_submit from inside a callback is an error, which is reported and does nothing.
 //
-// Errors: nothing here throws or exits the process. What failed is logged, with the reason, through
+// The library assumes that the host executes a transaction before it submits the log. Once such a log
+// is lost or dropped, the process steps down, and none of its later logs is committed. A host that
+// applies logs only after their commit calls set_on_step_down(MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER).
+//
+// Errors: nothing here throws, and nothing exits the process unless the program has called
+// mako_raft_declare_sole_executor. What failed is logged, with the reason, through
 // the library's log (standard error at level info, filtered by RUST_LOG, or the sink given to
 // mako_raft_set_log_sink). The C functions of mako_raft.h return a status for each of these calls.
 //
@@ -58,10 +63,11 @@ std::map<std::string, std::string> getHosts(std::string file);
 // raft.drain_ms (5 s). The process goes on acknowledging and delivering until shutdown_paxos.
 void pre_shutdown_step();
 
-// Returns 0 once every thread has been joined and every port released; non-zero when a callback has
+// Returns 0 once every thread has been joined and every port released, or 2 if that is so but an
+// accepted log has been lost since setup2 (see mako_raft_shutdown). Returns 1 when a callback has
 // not returned within 10 s: its thread is left alone, and if the callback returns later, it and what
 // it captured, and what is left in its partition's un-replayed queue, are destroyed there.
-// May be called twice, without setup, and without pre_shutdown_step. Where it returns 0, the
+// May be called twice, without setup, and without pre_shutdown_step. Unless it returns 1, the
 // partition callbacks are forgotten and what is left in their un-replayed queues is freed; the
 // election callback is kept.
 int shutdown_paxos();
@@ -133,7 +139,8 @@ void add_log(const char* log, int len, uint32_t par_id);
 void add_log_without_queue(const char* log, int len, uint32_t par_id);
 void add_log_to_nc(const char* log, int len, uint32_t par_id, int batch_size = 0);
 
-// Returns when get_outstanding_logs is 0, leadership is lost for good, or the library shuts down.
+// Returns when get_outstanding_logs is 0, leadership is lost for good, or the library shuts down. It logs an
+// error unless every accepted log was delivered; mako_raft_wait_for_submit returns that as a status.
 void wait_for_submit(uint32_t par_id);
 
 // Logs accepted here and neither delivered here nor lost; -1 for an unknown partition.
@@ -155,7 +162,7 @@ void send_no_ops_to_all_workers(int epoch);
 void set_preferred_leader(int site_id);
 
 // Makes this process the preferred leader and asks for leadership. Logs submitted meanwhile are kept for
-// 5 s at most; where leadership has not come by then they are lost. A host that has declared that it executes first
+// 5 s at most; where leadership has not come by then they are lost. A host that executes first
 // may only be able to submit no-ops until it is announced as leader: see mako_raft_submit.
 void upgrade_p1_to_leader();
 

@@ -1,13 +1,14 @@
 //! The life of the library: set up, start, drain, shut down; and the hosts of a file.
 
-use std::ffi::{c_char, CString};
+use std::ffi::{c_char, CStr, CString};
 
-use crate::helper::{self, HelperError};
+use crate::helper::{self, sole_executor, HelperError};
 
 use super::boundary::{checked, not_null, reading};
 use super::c_text;
 use super::exiting;
 use super::forked;
+use super::last_error::mako_raft_last_error;
 use super::logging;
 use super::mako_raft_status;
 use crate::sys::signals;
@@ -24,6 +25,46 @@ pub struct mako_raft_hosts(Vec<(CString, CString)>);
 #[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_version() -> *const c_char {
     concat!(env!("CARGO_PKG_VERSION"), "\0").as_ptr().cast()
+}
+
+/// Declares that the program uses Mako's own startup: it ignores the results of this library, and
+/// only its designated process executes, on a database that starts empty. `mako-raft prepare-mako`
+/// adds this call to init_env. Call it before mako_raft_setup, in every process. It is kept across a
+/// shutdown, and has these effects:
+///
+/// - A failed mako_raft_setup or mako_raft_setup2 ends the process.
+/// - The designated process also ends if one of its logs is lost or refused, if its replica stops
+///   itself, or if the shard has the logs of an earlier run. A partition's first empty log is the
+///   end of the run, so neither that log nor a later one counts.
+/// - The other processes vote but never campaign, so a stall deposes nobody. The status reports a
+///   failure tolerance of 0.
+///
+/// The process ends with status 1, after it has written the cause to standard error. Exit handlers
+/// and destructors do not run, and the host's own streams are not flushed.
+///
+/// `election_codes` is null, or the YAML text of raft.election_codes, such as
+/// "{first: null, gained: 0, lost: null}". It replaces the default of that setting.
+///
+/// Returns a mako_raft_status, as a plain integer so that Mako can declare the function without this
+/// header. Errors: MAKO_RAFT_INVALID for wrong codes, MAKO_RAFT_ORDER after mako_raft_setup. Nothing
+/// is declared then.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn mako_raft_declare_sole_executor(election_codes: *const c_char) -> i32 {
+    let status = checked(|| {
+        // SAFETY: not null, so a C string.
+        let text = (!election_codes.is_null()).then(|| unsafe { c_text::read(election_codes, "election_codes") });
+        sole_executor::declare(text.transpose()?.as_deref())
+    });
+    status as i32
+}
+
+/// Passes on the result of a step of the start, unless the host has declared that it would ignore a failure.
+fn started(status: mako_raft_status) -> mako_raft_status {
+    if status != mako_raft_status::MAKO_RAFT_OK && !forked::is_child() {
+        // SAFETY: a C string that stays valid until this thread's next failing call.
+        sole_executor::start_failed(&unsafe { CStr::from_ptr(mako_raft_last_error()) }.to_string_lossy());
+    }
+    logging::settled(status)
 }
 
 /// Parses the arguments and the YAML files they name, checks them, and opens storage. Binds
@@ -48,7 +89,7 @@ pub unsafe extern "C" fn mako_raft_setup(
 ) -> mako_raft_status {
     forked::watch();
     exiting::watch_this_thread();
-    logging::settled(checked(|| {
+    started(checked(|| {
         logging::install();
         // SAFETY: `argv` is null or holds `argc` strings.
         let arguments = unsafe { read_arguments(argc, argv) }?;
@@ -125,7 +166,7 @@ pub extern "C" fn mako_raft_require_storage_choice() -> mako_raft_status {
 /// is waited for, and 2 s at most for the peers', which goes on later.
 #[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_setup2(action: i32, shard_index: i32) -> mako_raft_status {
-    logging::settled(checked(|| {
+    started(checked(|| {
         exiting::watch();
         signals::blocked(|| helper::setup2(action, shard_index))
     }))
@@ -142,13 +183,14 @@ pub extern "C" fn mako_raft_setup2(action: i32, shard_index: i32) -> mako_raft_s
 /// that had begun has returned when this returns, or has taken longer than raft.drain_ms (a warning).
 ///
 /// May be called again, after a shutdown, or without a setup: then it does nothing.
-/// Errors: MAKO_RAFT_ORDER inside a callback.
+/// Errors: MAKO_RAFT_ORDER inside a callback. Unless the host has a watermark, also MAKO_RAFT_LOST and
+/// MAKO_RAFT_UNFINISHED, as mako_raft_wait_for_submit would return them for any partition.
 #[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_pre_shutdown_step() -> mako_raft_status {
     checked(helper::pre_shutdown_step)
 }
 
-/// Stops everything: on MAKO_RAFT_OK every thread of the library has ended (but for one kind, below),
+/// Stops everything: on MAKO_RAFT_OK or MAKO_RAFT_LOST every thread of the library has ended (but for one kind, below),
 /// every port is released and every partition callback is forgotten (its destructor has run when the
 /// call that shut down returns); the election callback is kept. Drains first where
 /// mako_raft_pre_shutdown_step was not called. Bounded, with or without peers. May be called again or
@@ -161,6 +203,8 @@ pub extern "C" fn mako_raft_pre_shutdown_step() -> mako_raft_status {
 /// Errors: MAKO_RAFT_ORDER inside a callback; MAKO_RAFT_UNFINISHED when a callback, or the destructor of
 /// a thread_local object on a thread that has called back, is still running 10 s after shutdown began, or
 /// 2 s after the drain where raft.drain_ms is longer (its thread is left alone, and a later setup is refused).
+/// MAKO_RAFT_LOST if the shutdown is complete, but a log that this process accepted since mako_raft_setup2
+/// was not delivered here. A host with a watermark never gets that, because it has acknowledged no such log.
 #[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_shutdown() -> mako_raft_status {
     logging::settled(checked(helper::shutdown))

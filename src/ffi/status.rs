@@ -28,8 +28,9 @@ pub enum mako_raft_status {
     /// A defect of the library: a panic was stopped at this boundary, or the replica has stopped
     /// itself. Please report it with the text.
     MAKO_RAFT_INTERNAL = 8,
-    /// Only from mako_raft_receipt_wait: the log was accepted, but is not committed and never will
-    /// be. It is safe to submit it again.
+    /// From mako_raft_receipt_wait: the log was accepted, but is not committed and never will be.
+    /// It is safe to submit it again. From mako_raft_wait_for_submit and the functions that shut
+    /// down: some accepted logs were not delivered here, although other replicas may have them.
     MAKO_RAFT_LOST = 9,
     /// From mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now. From a
     /// channel: its cluster epoch has ended. From mako_raft_shard_backup: the backup may be stale.
@@ -61,6 +62,7 @@ impl mako_raft_status {
             HelperError::Io(_) => Self::MAKO_RAFT_IO,
             HelperError::Unfinished(_) => Self::MAKO_RAFT_UNFINISHED,
             HelperError::Internal(_) => Self::MAKO_RAFT_INTERNAL,
+            HelperError::Lost(_) => Self::MAKO_RAFT_LOST,
         }
     }
 }

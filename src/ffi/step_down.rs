@@ -13,7 +13,7 @@ use super::modules::Purpose;
 use super::{exiting, mako_raft_status};
 
 /// For mako_raft_set_on_step_down: the host promises nothing. A former leader never loads a
-/// snapshot, and needs a restart if one of its logs was lost or refused.
+/// snapshot, and needs a restart before it leads again if one of its logs was lost or dropped.
 pub const MAKO_RAFT_STEP_DOWN_UNKNOWN: i32 = 0;
 /// The host rolls back every transaction whose log was not accepted.
 pub const MAKO_RAFT_STEP_DOWN_UNDO: i32 = 1;
@@ -21,14 +21,16 @@ pub const MAKO_RAFT_STEP_DOWN_UNDO: i32 = 1;
 /// and dropped their batches. The library then replaces the database with a snapshot. The logs
 /// after it go to the follower callback, so the host may see a slot twice.
 pub const MAKO_RAFT_STEP_DOWN_RELOAD: i32 = 2;
-/// The host's save callbacks write committed state only, even while it leads.
+/// The host applies a log only after its commit, so a lost or refused log leaves no trace, and its
+/// save callbacks write committed state even while it leads. If it also registers pause callbacks,
+/// it executes first, and promises only that it keeps uncommitted state apart by itself.
 pub const MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER: i32 = 3;
 
 /// Declares what the host does with executed transactions when it stops leading, as one of
 /// MAKO_RAFT_STEP_DOWN_.... This overrides the setting raft.on_step_down.
 ///
-/// Any value but MAKO_RAFT_STEP_DOWN_UNKNOWN also declares that the host executes before it submits,
-/// which restricts the logs that it may submit before it leads: see mako_raft_submit.
+/// Unless the value is MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER, the library assumes that the host executes
+/// a transaction before it submits the log: see mako_raft_submit.
 ///
 /// MAKO_RAFT_STEP_DOWN_RELOAD needs an election callback. It is ignored, with a warning, if
 /// raft.election_codes silences `lost`.

@@ -27,10 +27,10 @@ pub const MAKO_RAFT_UNKNOWN_SITE: u16 = 65535;
 /// callback the log is accepted over the bound instead.
 ///
 /// A log that is submitted before the election callback has announced leadership may have been executed
-/// on a stale database. If the host has declared that it executes first (mako_raft_set_on_step_down,
-/// raft.on_step_down or mako_raft_register_pause), such logs are lost or refused once this process has
-/// received a log that it did not submit since its setup, or a snapshot. Without a declaration they are
-/// committed with a warning, and this database is then not used as a source of snapshots.
+/// on a stale database. Such logs are lost or refused once this process has received a snapshot, or a log
+/// that it did not submit since its setup. After the loss of any accepted log, this process does not lead
+/// until its database has been replaced. Neither rule applies to a host that has declared
+/// MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER.
 ///
 /// Every failure is counted for the partition (from setup on; the others, and those for a partition that
 /// this process has no replica of, in a number that mako_raft_worker_info_stats logs) and warned about at
@@ -120,8 +120,8 @@ pub unsafe extern "C" fn mako_raft_refuse(partition: u32, reason: *const c_char)
 
 /// For a layer whose own submit function has no result, as most of Mako's C++ functions: call this
 /// after a failed mako_raft_submit or after mako_raft_refuse. It records that the host was not told
-/// about the refusal, so the status can show its database as diverged. Changes no counter, and works
-/// in C++ thread_local destructors.
+/// about the refusal, so its database has diverged. A leader then steps down, and none of its later logs
+/// is committed. Changes no counter, and works in C++ thread_local destructors.
 #[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_report_dropped(partition: u32) {
     infallible((), || helper::report_dropped(partition));
@@ -152,7 +152,11 @@ fn unknown_partition(partition: u32) -> HelperError {
 }
 
 /// Blocks until mako_raft_get_outstanding_logs is 0 for `partition`, leadership is lost for good,
-/// or the library shuts down; there is no other bound. Errors: MAKO_RAFT_INVALID for an unknown
+/// or the library shuts down; there is no other bound. MAKO_RAFT_OK means that every log that the partition
+/// has accepted here since mako_raft_setup2 is committed and delivered.
+///
+/// Errors: MAKO_RAFT_LOST if one of them is lost, and on every later call; the outcome callback says
+/// which. MAKO_RAFT_UNFINISHED if one has no outcome yet. MAKO_RAFT_INVALID for an unknown
 /// partition, MAKO_RAFT_ORDER inside a callback or before setup2, MAKO_RAFT_SHUT_DOWN after a shutdown
 /// without a setup2 before it (after any other it returns at once).
 #[unsafe(no_mangle)]

@@ -58,6 +58,9 @@ pub fn upgrade_to_leader() -> Result<(), HelperError> {
             "{call}: this replica is a witness and cannot lead: its database lacks logs that were compacted before it received \
              them"
         )),
+        NotSought::NeverLeads(NeverLeads::NotExecutor) => HelperError::Order(format!(
+            "{call}: this program has declared that only its designated process executes (mako_raft_declare_sole_executor)"
+        )),
         NotSought::NoAnswer(no_answer) => unanswered(call, runtime, no_answer).into(),
     })
 }

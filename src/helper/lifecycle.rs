@@ -13,7 +13,7 @@ use crate::config::{self, settings::WithoutChoice};
 use crate::shard::{Instance, Lifecycle, Prepared};
 
 use super::registration::Forgotten;
-use super::{directory, epoch, network_client, refuse_in_callback, registration, HelperError};
+use super::{directory, epoch, network_client, refuse_in_callback, registration, sole_executor, submission, HelperError};
 
 /// `action` of `setup2` for a process that leaves forming and the first campaign to others.
 const ACTION_DO_NOT_CAMPAIGN: i32 = 1;
@@ -156,6 +156,7 @@ pub fn setup(arguments: &[String]) -> Result<Vec<String>, HelperError> {
     let configuration = prepared.live.get();
     let names = configuration.topology.my_site_names();
     let forgotten = registration::keep_below(configuration.topology.partitions.len() as u32);
+    sole_executor::begin_run(&configuration.topology);
     let former = directory::publish_configuration(prepared.live.clone());
     transition.to(Life::Ready(Box::new(prepared)));
     // The host's destructors run here, when others wait no more.
@@ -243,15 +244,22 @@ fn start(prepared: &mut Prepared, action: i32, transition: &Transition) -> Resul
 /// go on until [`shutdown`]. Does nothing before `setup2`, after a shutdown, or a second time.
 ///
 /// # Errors
-/// `Order` inside a callback.
+/// `Order` inside a callback. Otherwise as [`super::wait_for_submit`] on every partition, unless the host has a watermark.
 pub fn pre_shutdown_step() -> Result<(), HelperError> {
     refuse_in_callback("pre_shutdown_step")?;
     let shard = match &*settled_life() {
         Life::Running(shard) => Some(shard.clone()),
         _ => None,
     };
-    shard.iter().for_each(|shard| shard.drain());
-    Ok(())
+    let Some(shard) = shard else { return Ok(()) };
+    shard.drain();
+    check_all_delivered(&shard)
+}
+
+/// A host with a watermark acknowledges no transaction before it is safe, so it has promised nothing about the others.
+fn check_all_delivered(shard: &Lifecycle) -> Result<(), HelperError> {
+    let partitions = shard.instance().runtime.partitions().iter();
+    partitions.filter(|port| !port.uses_watermark()).try_for_each(|port| submission::check_all_delivered(port))
 }
 
 /// Contract 3.8: drains unless that was done, stops and joins every thread, frees the port, forgets the
@@ -259,7 +267,8 @@ pub fn pre_shutdown_step() -> Result<(), HelperError> {
 ///
 /// # Errors
 /// `Order` inside a callback; `Unfinished` when callbacks, or `thread_local` destructors on the threads that made
-/// them, were still running 10 s after it began, and again on each later call.
+/// them, were still running 10 s after it began, and again on each later call. `Lost` if the shutdown is complete, but a log
+/// of a host without a watermark has been lost since `setup2`.
 pub fn shutdown() -> Result<(), HelperError> {
     refuse_in_callback("shutdown")?;
     network_client::close();
@@ -287,7 +296,7 @@ pub fn shutdown() -> Result<(), HelperError> {
                 transition.to(Life::Down);
                 drop(forgotten);
                 log::info!("shut down");
-                Ok(())
+                check_all_delivered(&shard)
             }
             Err(error) => {
                 directory::note_shutdown();
@@ -305,15 +314,18 @@ pub fn end_callbacks() {
     if let Some(instance) = instance() {
         instance.runtime.end_callbacks(EXIT_PATIENCE);
     }
+    sole_executor::await_failure();
 }
 
 /// [`shutdown`], which also forgets what was registered for partitions since.
 ///
 /// # Errors
-/// As there.
+/// As there, except that lost logs are none.
 pub fn shutdown_and_forget() -> Result<(), HelperError> {
-    shutdown()?;
-    drop(registration::forget_partitions());
+    match shutdown() {
+        Ok(()) | Err(HelperError::Lost(_)) => drop(registration::forget_partitions()),
+        Err(error) => return Err(error),
+    }
     Ok(())
 }
 

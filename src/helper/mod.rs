@@ -19,6 +19,7 @@ pub mod network_client;
 mod noops;
 mod published;
 mod registration;
+pub(crate) mod sole_executor;
 mod stats;
 mod callback_value;
 mod submission;
@@ -94,6 +95,8 @@ pub enum HelperError {
     Unfinished(String),
     /// A panic was caught at the boundary, or the replica stopped itself.
     Internal(String),
+    /// Accepted logs were not delivered here; the text says how many. Other replicas may have some of them.
+    Lost(String),
 }
 
 impl fmt::Display for HelperError {
@@ -104,6 +107,7 @@ impl fmt::Display for HelperError {
             | Self::QueueFull(text)
             | Self::Io(text)
             | Self::Unfinished(text)
+            | Self::Lost(text)
             | Self::Internal(text) => f.write_str(text),
             Self::NotLeader { leader: Some(site) } => match directory::process_name_of(*site) {
                 Some(name) => write!(f, "this process does not lead the partition; process {name} does (site id {site})"),

@@ -12,7 +12,7 @@ use super::host::{
 };
 use crate::types::snapshot::{OnStepDown, SaveMode};
 
-use super::{directory, HelperError};
+use super::{directory, sole_executor, HelperError};
 
 /// There are no more partitions than sites, and sites are numbered with 16 bits.
 const PARTITIONS_MAX: u32 = 1 << 16;
@@ -186,7 +186,7 @@ pub(super) fn callbacks(configuration: &Configuration) -> Callbacks {
     Callbacks {
         partitions: slots.map(|p| (p, registered.entry(p).or_default().clone())).collect(),
         election: ELECTION.clone(),
-        election_codes: configuration.settings.election_codes,
+        election_codes: sole_executor::election_codes(&configuration.settings),
         outcome: OUTCOME.clone(),
         step_down: step_down(),
         failover: FAILOVER.lock().unwrap_or_else(PoisonError::into_inner).clone(),

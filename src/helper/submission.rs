@@ -1,12 +1,12 @@
 //! Submitting logs, refusing them, and waiting for their end.
 
 use crate::runtime::threads::clock;
-use crate::runtime::{Attempt, Partition, Refusal, Waited};
+use crate::runtime::{Attempt, Partition, PartitionCounters, Refusal, Waited};
 use crate::sys::cancel;
 use crate::types::rate_limiter::RateLimiter;
 use crate::types::snapshot::RefusalKind;
 
-use super::{directory, refuse_in_callback, HelperError};
+use super::{directory, refuse_in_callback, sole_executor, HelperError};
 
 /// A refused log is worth a line, thousands of them are not. The first few may each have another reason.
 static REFUSALS: RateLimiter = RateLimiter::with_burst(10, 1_000);
@@ -24,6 +24,9 @@ pub fn submit(log: &[u8], partition: u32) -> Result<u64, HelperError> {
 
 /// The same in steps, for [`Attempt::in_steps`]; `None`: it waits, and goes on with the next call.
 pub fn submit_step(log: &[u8], partition: u32, attempt: &mut Attempt) -> Option<Result<u64, HelperError>> {
+    if log.is_empty() {
+        sole_executor::end_signalled(partition);
+    }
     let refused = match directory::port(partition) {
         Some(port) => match port.submit_step(log, attempt)? {
             Ok(ticket) => return Some(Ok(ticket)),
@@ -79,9 +82,9 @@ pub fn report_dropped(partition: u32) {
 fn warn(partition: u32, reason: &str) {
     // To write is a cancellation point.
     let _held_off = cancel::hold_off();
+    let reason = reason.strip_prefix(&format!("partition {partition}: ")).unwrap_or(reason);
+    sole_executor::log_refused(partition, reason);
     if let Some(suppressed) = REFUSALS.admit(clock::now()) {
-        let place = format!("partition {partition}: ");
-        let reason = reason.strip_prefix(&place).unwrap_or(reason);
         log::warn!("partition {partition}: a log was refused: {reason}{suppressed}");
     }
 }
@@ -90,6 +93,7 @@ fn warn(partition: u32, reason: &str) {
 /// when the library shuts down.
 ///
 /// # Errors
+/// `Lost` if any log of the partition has been lost since `setup2`, and otherwise `Unfinished` if one has no outcome yet.
 /// `Order` inside a callback or before `setup2`, `Invalid` for an unknown partition, `ShutDown` after a life without `setup2`.
 pub fn wait_for_submit(partition: u32) -> Result<(), HelperError> {
     let mut since = None;
@@ -107,5 +111,35 @@ pub fn wait_for_submit(partition: u32) -> Result<(), HelperError> {
 pub fn wait_for_submit_step(partition: u32, since: &mut Option<u64>) -> Result<bool, HelperError> {
     refuse_in_callback("wait_for_submit")?;
     let port = directory::port(partition).ok_or_else(|| directory::no_port("wait_for_submit", partition))?;
-    Ok(port.wait_idle_step(since) != Waited::TimedOut)
+    match port.wait_idle_step(since) {
+        Waited::TimedOut => Ok(false),
+        // Other threads may have submitted again since.
+        Waited::Settled => check_none_lost(&port).map(|()| true),
+        Waited::Ended => check_all_delivered(&port).map(|()| true),
+    }
+}
+
+fn check_none_lost(port: &Partition) -> Result<(), HelperError> {
+    let PartitionCounters { lost, accepted, .. } = port.counters();
+    if lost == 0 {
+        return Ok(());
+    }
+    Err(HelperError::Lost(format!(
+        "partition {}: {lost} of the {accepted} logs that this process has accepted are lost; the outcome callback says which",
+        port.id()
+    )))
+}
+
+/// Fails unless every log that the partition has accepted has been delivered here.
+pub(super) fn check_all_delivered(port: &Partition) -> Result<(), HelperError> {
+    // Read first, because an outstanding log may become a lost one.
+    let outstanding = port.outstanding();
+    check_none_lost(port)?;
+    if outstanding == 0 {
+        return Ok(());
+    }
+    Err(HelperError::Unfinished(format!(
+        "partition {}: {outstanding} accepted logs have no outcome yet and may be lost, because this process no longer leads",
+        port.id()
+    )))
 }

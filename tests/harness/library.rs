@@ -24,7 +24,11 @@ pub const SHOWS_STATUS: &str = "control_port: 31001";
 pub fn with_library(body: impl Fn()) {
     in_a_process(|_| {
         body();
-        helper::shutdown().expect("the test left nothing running");
+        let result = helper::shutdown();
+        assert!(
+            matches!(result, Ok(()) | Err(HelperError::Lost(_))),
+            "the test left something running: {result:?}"
+        );
     });
 }
 
@@ -100,7 +104,11 @@ impl Shard {
         start_and_lead();
         assert_eq!((helper::leader_site(0), helper::leader_site(1)), (Some(0), Some(1)));
         assert_eq!(helper::submit(b"log", 0), Ok(1));
-        assert_eq!(helper::wait_for_submit(0), Ok(()));
+        let result = helper::wait_for_submit(0);
+        assert!(
+            matches!(result, Err(HelperError::Lost(_) | HelperError::Unfinished(_))),
+            "{result:?}"
+        );
     }
 
     /// What the status endpoint says, where the shard [`SHOWS_STATUS`].
@@ -151,6 +159,13 @@ pub fn start_and_lead() {
     let codes = listen_to_elections();
     helper::setup2(0, 0).unwrap();
     assert_eq!(codes.recv_timeout(SOON), Ok(1), "leadership");
+}
+
+/// The shutdown must complete, and must not report success.
+#[track_caller]
+pub fn shut_down_after_a_loss() {
+    let result = helper::shutdown();
+    assert!(matches!(result, Err(HelperError::Lost(_))), "{result:?}");
 }
 
 pub fn stopped_itself<T: std::fmt::Debug>(result: Result<T, HelperError>) {

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{mpsc, Arc, Mutex};
 
 use harness::library::{
-    listen_to_all, start_and_lead, with_library, Shard, PORT, SHOWS_STATUS, STATUS_PORT,
+    listen_to_all, shut_down_after_a_loss, start_and_lead, with_library, Shard, PORT, SHOWS_STATUS,
+    STATUS_PORT,
 };
 use harness::SOON;
 use mako_raft::helper::{self, HelperError, Outcome, PartitionCounters};
@@ -154,7 +155,7 @@ fn logs_refused_before_setup2_are_in_the_counters_of_their_partition() {
         assert_eq!((counted(0), counted(1)), (Ok((3, 0, 3)), Ok((0, 0, 0))));
         assert_eq!(helper::submit(b"log", 0), Ok(1));
         assert_eq!(counted(0), Ok((4, 1, 3)));
-        assert_eq!(helper::shutdown(), Ok(()));
+        shut_down_after_a_loss();
         Shard::new(2, "").set_up();
         helper::setup2(0, 0).unwrap();
         assert_eq!(counted(0), Ok((0, 0, 0)), "another run");

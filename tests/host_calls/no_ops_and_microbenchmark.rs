@@ -2,7 +2,9 @@
 
 use std::sync::mpsc;
 
-use harness::library::{listen_to_all, start_and_lead, stopped_itself, with_library, Shard};
+use harness::library::{
+    listen_to_all, shut_down_after_a_loss, start_and_lead, stopped_itself, with_library, Shard,
+};
 use harness::SOON;
 use mako_raft::helper::{self, CallbackRole, HelperError};
 
@@ -64,6 +66,6 @@ fn a_microbenchmark_that_can_not_go_on_says_why_as_a_submission_does() {
 
         shard.lead_and_fail();
         stopped_itself(helper::microbench());
-        assert_eq!(helper::shutdown(), Ok(()));
+        shut_down_after_a_loss();
     });
 }

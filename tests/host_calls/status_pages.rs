@@ -4,7 +4,9 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
 use harness::address::own_address;
-use harness::library::{start_and_lead, with_library, Shard, SHOWS_STATUS, STATUS_PORT};
+use harness::library::{
+    shut_down_after_a_loss, start_and_lead, with_library, Shard, SHOWS_STATUS, STATUS_PORT,
+};
 use mako_raft::helper;
 use serde_json::Value;
 
@@ -107,7 +109,7 @@ fn a_replica_that_stopped_itself_is_neither_live_nor_healthy_and_says_why() {
         let json: Value = serde_json::from_str(&json).unwrap();
         assert_eq!((&json["live"], &json["shard_accepts_logs"]), (&false.into(), &false.into()));
         assert_eq!(json["health"], "unavailable");
-        assert_eq!(helper::shutdown(), Ok(()));
+        shut_down_after_a_loss();
     });
 }
 

@@ -8,6 +8,7 @@ use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::output::{Gate, Leadership};
 use mako_raft::replica::{wire, Timing};
 use mako_raft::runtime::{Refusal, Waited};
+use mako_raft::types::snapshot::{HostKind, HostProfile};
 use raft::eraftpb::MessageType;
 
 const FIRST: Leadership = Leadership::Gained { first: true };
@@ -81,6 +82,9 @@ fn another_leadership_loses_what_was_not_proposed_and_the_log_decides_the_rest()
 #[test]
 fn a_process_that_asks_for_leadership_as_it_learns_of_its_loss_takes_no_log_into_the_next_one() {
     let mut cluster = Cluster::formed();
+    // A host that executes first would not lead again.
+    let profile = HostProfile { kind: HostKind::AfterCommit, ..HostProfile::default() };
+    cluster.host(0).replica.set_host_profile(profile);
     cluster.cut(&[(0, 1), (0, 2)]);
     cluster.run_ms(2_000);
     assert_eq!(cluster.hosts[&0].gate, Gate::Suspended, "suspended");

@@ -51,7 +51,7 @@ fn a_run_that_lost_a_log_is_not_given_leadership_and_both_sides_say_why() {
         );
         let former = &cluster.hosts[&0];
         assert_eq!((&former.told[..], former.lost), (&[FIRST, Leadership::Lost][..], 1));
-        assert_eq!(former.warned("not preferred as leader"), 1, "{:?}", former.notices);
+        assert_eq!(former.warned("does not lead until it restarts"), 1, "{:?}", former.notices);
         assert_eq!(cluster.texts(0), ["executed by the other"]);
     }
 }

@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use harness::library::{
-    listen_to_all, listen_to_elections, start_and_lead, stopped_itself, with_library, Shard,
+    listen_to_all, listen_to_elections, shut_down_after_a_loss, start_and_lead, stopped_itself,
+    with_library, Shard,
 };
 use harness::SOON;
 use mako_raft::helper::{self, HelperError};
@@ -37,7 +38,7 @@ fn a_request_for_leadership_that_nobody_will_follow_is_refused() {
         shard.lead_and_fail();
         stopped_itself(helper::set_preferred_leader(0));
         stopped_itself(helper::upgrade_to_leader());
-        assert_eq!(helper::shutdown(), Ok(()));
+        shut_down_after_a_loss();
         assert_eq!(helper::set_preferred_leader(0), Err(HelperError::ShutDown));
 
         let shard = Shard::new(2, "");
@@ -98,7 +99,7 @@ fn no_leader_is_named_once_the_replica_has_ended() {
             (None, None),
             "it stopped itself"
         );
-        assert_eq!(helper::shutdown(), Ok(()));
+        shut_down_after_a_loss();
 
         Shard::new(2, "").set_up();
         start_and_lead();

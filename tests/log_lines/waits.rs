@@ -3,7 +3,7 @@
 use std::net::TcpStream;
 use std::sync::{mpsc, Mutex};
 
-use harness::library::{start_and_lead, Shard, SHOWS_STATUS, STATUS_PORT};
+use harness::library::{shut_down_after_a_loss, start_and_lead, Shard, SHOWS_STATUS, STATUS_PORT};
 use harness::lines::{assert_shows, with_lines, LINES};
 use harness::SOON;
 use mako_raft::helper::{self, CallbackRole, HelperError};
@@ -195,7 +195,7 @@ fn a_replica_that_stopped_itself_says_and_shows_why() {
         let reason = line.split_once("until it is restarted: ").expect("a reason").1.to_owned();
         assert_shows(&reason, &["partition 0", "slot 1", "as the test wants it"]);
         assert_shows(&shard.status(), &[&format!("\nstopped itself: {reason}\n")]);
-        assert_eq!(helper::shutdown(), Ok(()));
+        shut_down_after_a_loss();
         assert_eq!(helper::counters(0).map(|counters| counters.lost), Ok(1));
     });
 }

@@ -209,7 +209,7 @@ fn every_rare_situation_is_reached() {
         (ReloadBesideLevel0, Durable, 104..400, "", ""),
         (ReloadUnderWitness, Adoption, 36..400, "", ""),
         (LastBacklog, Mixed, 0..100, "", ""),
-        (StaleLogIsLast, Moving, 14..400, "", ""),
+        (NoLedgerMayExecute, Memory, 0..400, "dropped-log", "watermark"),
         (
             LastResortAtLevel2,
             Snapshots,

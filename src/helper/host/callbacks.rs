@@ -9,7 +9,7 @@ use super::partition::{CallbackApplier, HostDatabase, PartitionCallbacks};
 use super::slots::{ElectionSlot, Outcome, OutcomeSlot};
 use super::step_down::StepDownSlot;
 use crate::config::settings::ElectionCodes;
-use crate::helper::directory;
+use crate::helper::{directory, sole_executor};
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::Leadership;
 use crate::runtime::{
@@ -96,6 +96,12 @@ impl RuntimeHost for Callbacks {
         }
     }
 
+    fn ended(&self, failure: Option<String>) {
+        if let Some(reason) = failure {
+            sole_executor::replica_stopped(&reason);
+        }
+    }
+
     fn profile_version(&self) -> u64 {
         self.partitions.values().map(|it| it.database_version()).sum::<u64>()
             + self.step_down.version()
@@ -109,21 +115,22 @@ impl RuntimeHost for Callbacks {
                 saves_as_leader &= database.saves_as_leader();
             }
         }
+        let declaration = self.step_down.declaration().unwrap_or(context.on_step_down);
         let on_step_down = if saves_as_leader && !partitions.is_empty() {
             OnStepDown::SavesAsLeader
         } else {
-            self.step_down.declaration().unwrap_or(context.on_step_down)
+            declaration
         };
         let declared = HostKind::declared(on_step_down, self.step_down.can_pause());
         // A host that is not told of a step-down cannot have stopped its workers for a reload.
         let misses_step_downs = self.election_codes.lost.is_none() && context.has_other_voters;
         let kind = if self.uses_watermark() {
             HostKind::WithWatermark
-        } else if self.step_down.applies_after_commit() {
+        } else if declaration == OnStepDown::SavesAsLeader && !declared.can_pause() {
             HostKind::AfterCommit
         } else if declared.on_step_down() == OnStepDown::Reload && misses_step_downs {
             self.step_down.warn_that_it_is_ignored();
-            HostKind::ExecutesFirst { on_step_down: OnStepDown::Unknown, can_pause: false }
+            HostKind::default()
         } else {
             declared
         };
@@ -135,6 +142,7 @@ impl RuntimeHost for Callbacks {
             has_undo: self.failover.as_ref().is_some_and(|host| host.has_undo()),
             // Mako submits a fixed time after its start, and never checks the result.
             follows_at_once: false,
+            has_sole_executor: sole_executor::is_declared(),
             ..self.step_down.about_data().profile()
         }
     }
@@ -157,6 +165,7 @@ impl RuntimeHost for Callbacks {
 
     /// The outcome callback has one value for both kinds of loss.
     fn lost(&self, partition: PartitionId, tickets: Range<u64>, _: Loss) {
+        sole_executor::logs_lost(partition, &tickets);
         self.outcome.call(partition, tickets, Outcome::Lost);
     }
 

@@ -26,17 +26,10 @@ pub struct StepDownSlot {
     text: Mutex<PublishedText>,
     pause: Mutex<Option<Arc<dyn PauseCallbacks>>>,
     version: AtomicU64,
-    applies_after_commit: bool,
     has_warned: AtomicBool,
 }
 
 impl StepDownSlot {
-    /// For a host that changes its database only when a committed log is delivered.
-    pub fn after_commit() -> Self {
-        let declaration = Mutex::new(Some(OnStepDown::SavesAsLeader));
-        Self { declaration, applies_after_commit: true, ..Self::default() }
-    }
-
     /// Overrides `raft.on_step_down`.
     pub fn declare(&self, declaration: OnStepDown) {
         *locked(&self.declaration) = Some(declaration);
@@ -89,10 +82,6 @@ impl StepDownSlot {
 
     pub(super) fn can_pause(&self) -> bool {
         locked(&self.pause).is_some()
-    }
-
-    pub(super) fn applies_after_commit(&self) -> bool {
-        self.applies_after_commit
     }
 
     pub(super) fn warn_that_it_is_ignored(&self) {

@@ -38,6 +38,8 @@ const OWN_CHUNK_BYTES: usize = 16 << 10;
 const NEGLIGIBLE: usize = 16;
 /// A wait can be split into steps, between which a cancelled thread ends.
 pub const STEP: Duration = Duration::from_millis(100);
+/// A submitter that wakes this late gets the whole `raft.submit_wait_ms` again.
+const OVERSLEPT: Duration = Duration::from_secs(1);
 
 /// The settings with these names.
 #[derive(Clone, Copy, Debug)]
@@ -495,6 +497,10 @@ impl Intake {
                 break Err(NotAdmitted::NotYet);
             }
             queue = waiter.sleep(queue, end - now);
+            // The whole process was stopped, so the event loop has had no time to free any space.
+            if end.elapsed() >= OVERSLEPT {
+                queue.earliest_timeout = Some(Instant::now() + self.limits.submit_wait);
+            }
         };
         self.remove_waiter(&mut queue, &waiter);
         if let Some(next) = self.next_to_wake(&queue) {

@@ -19,6 +19,9 @@ pub struct Assessment {
     pub voters: Vec<Voter>,
     /// The links between running voters that do not work. `None` from an earlier release.
     pub missing_links: Option<Vec<MissingLink>>,
+    /// The only process whose host can execute, if the others only keep copies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sole_executor: Option<String>,
 }
 
 /// Two running voters do not hear each other.

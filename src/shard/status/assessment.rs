@@ -173,6 +173,7 @@ pub(super) fn compose(
         missing_links: Some(
             assessment.missing_links.iter().map(|it| missing_link(it, topology)).collect(),
         ),
+        sole_executor: assessment.sole_executor.map(|it| topology.name_of(it).to_owned()),
     }
 }
 

@@ -40,7 +40,7 @@ pub(super) fn check_shard(sample: &Sample<'_>) -> Result<(), String> {
             let is_cause = cluster.is_none_or(|it| {
                 other_awaited_shard(it).is_none() && it.state != ClusterState::Halted
             });
-            match status.watermark.and_then(|it| it.obstacle).filter(|_| is_cause) {
+            match status.obstacle.filter(|_| is_cause) {
                 Some(obstacle) => Err(obstacle.to_owned()),
                 None => cluster.map_or(Ok(()), watermark::cluster::check),
             }?;

@@ -30,6 +30,7 @@ pub struct Voters {
     /// The missing links, each with its explanation.
     links: Vec<(report::MissingLink, String)>,
     leader: String,
+    sole_executor: Option<String>,
 }
 
 impl Voters {
@@ -68,7 +69,13 @@ impl Voters {
             is_drained: voter.drained,
         };
         let entries = assessment.voters.iter().map(entry).collect();
-        Self { entries, quorum: assessment.quorum, spare_max: usize::MAX, ..Self::default() }
+        Self {
+            entries,
+            quorum: assessment.quorum,
+            spare_max: usize::MAX,
+            sole_executor: assessment.sole_executor.as_deref().map(printable),
+            ..Self::default()
+        }
     }
 
     /// A leader of an earlier release only names its voters, so their own answers decide. It also
@@ -123,6 +130,9 @@ impl Voters {
             let links: Vec<&str> = self.links.iter().map(|(_, it)| it.as_str()).collect();
             return Err(format!("{refusal}. {}", links.join(" ")));
         }
+        if let Some(refusal @ StopRefusal::SoleExecutor) = refusal {
+            return Err(format!("{refusal}. To end the run, stop all processes of the shard."));
+        }
         if refusal.is_some() {
             let causes = match causes.join(" ") {
                 causes if !causes.is_empty() => causes,
@@ -165,6 +175,7 @@ impl Voters {
             quorum: self.quorum,
             missing_links: self.links.iter().filter_map(link).collect(),
             leader: self.id(&self.leader),
+            sole_executor: self.sole_executor.as_ref().and_then(|name| self.id(name)),
         }
     }
 }

@@ -5,6 +5,7 @@ use mako_raft::replica::output::{Role, Status};
 use mako_raft::types::assessment::{Shortfall, Voter};
 use mako_raft::types::snapshot::{Activity, DatabaseState, OnStepDown, RequestState};
 
+use super::checks::recovery::ledger::has_no_executor;
 use super::checks::tolerance::blank_voters;
 use super::process::Process;
 use super::world::network::Loss;
@@ -183,9 +184,8 @@ table! {
         LastBacklog "the last follower with a database holds a backlog" => |it| {
             !it.leads() && it.status.snapshot.backlog_entries > 0 && it.others().all(|it| it.is_witness() || it.leads())
         },
-        StaleLogIsLast "an undeclared host with a stale early log is the last that could save" => |it| {
-            it.life.seen.has_stale_log && !it.serves() && it.others().all(|it| !it.is(DatabaseState::Clean))
-        },
+        NoLedgerMayExecute "every ledger has lost or dropped a log, or has no database" =>
+            |it| it.leads() && it.life.host.ledger().is_some() && has_no_executor(it.world),
         LastResortAtLevel2 "a last-resort save is needed beside a peer of level 2" => |it| {
             it.life.snapshots.has_saved_as_last_resort() && it.others().any(|it| it.life.software.max_level == Level::HOST_STATE)
         },

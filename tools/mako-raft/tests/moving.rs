@@ -111,6 +111,7 @@ fn be_one_if_told() {
             helper::register_log(role, partition, Box::new(record)).unwrap();
         }
     }
+    helper::set_on_step_down(helper::OnStepDown::SavesAsLeader);
     helper::setup2(0, 0).unwrap();
     let ends = Arc::new(AtomicBool::new(false));
     let told = ends.clone();

@@ -1,4 +1,4 @@
-//! Running first when the process exits.
+//! Running first when the process exits, and ending it without running anything.
 //!
 //! exit() calls what was registered last first, and a C++ static object registers its destructor when it is built: those of a
 //! callback's functions during its first calls. So one registration is not enough to run before all destructors: it is renewed
@@ -29,6 +29,13 @@ pub fn renew() {
 
 extern "C" fn run() {
     AT_EXIT.get().into_iter().for_each(|run| run());
+}
+
+/// Ends the process with status 1. Exit handlers and destructors do not run, because they could
+/// crash beside the threads that continue, or wait for them.
+pub fn fail_at_once() -> ! {
+    // SAFETY: it takes no pointer and does not return.
+    unsafe { libc::_exit(1) }
 }
 
 /// Renews the registration where this thread calls exit() or, being the main thread, returns from `main`: its `thread_local` objects

@@ -261,6 +261,8 @@ pub enum StopRefusal {
     Quorum,
     /// Enough would remain, but they lack links.
     Links,
+    /// No other process can execute.
+    SoleExecutor,
 }
 
 impl fmt::Display for StopRefusal {
@@ -268,6 +270,7 @@ impl fmt::Display for StopRefusal {
         f.write_str(match self {
             Self::Quorum => "too few voters that count and are not drained would remain",
             Self::Links => "the remaining voters lack links that they would need",
+            Self::SoleExecutor => "no other process of this program can execute transactions",
         })
     }
 }
@@ -283,6 +286,8 @@ pub struct Assessment {
     pub missing_links: Vec<MissingLink>,
     /// The voter that has made the judgement.
     pub leader: Option<ProcessId>,
+    /// The only voter whose host can execute, if the others only keep copies.
+    pub sole_executor: Option<ProcessId>,
 }
 
 impl Assessment {
@@ -295,7 +300,7 @@ impl Assessment {
             is_drained: facts.is_drained,
         };
         let voters = voters.into_iter().map(judge).collect();
-        Self { voters, quorum, missing_links: Vec::new(), leader: None }
+        Self { voters, quorum, missing_links: Vec::new(), leader: None, sole_executor: None }
     }
 
     /// Whether `process` is a voter that counts.
@@ -312,6 +317,9 @@ impl Assessment {
     /// The number of replicas that may be lost with their disks, after which the others still
     /// serve and have every committed log.
     pub fn tolerance(&self) -> usize {
+        if self.sole_executor.is_some() {
+            return 0;
+        }
         let counted: Vec<ProcessId> = self.counted().collect();
         links::spare_voters(&counted, self.quorum, &self.missing_links, None).unwrap_or(0)
     }
@@ -328,6 +336,9 @@ impl Assessment {
     /// # Errors
     /// What it would lack.
     pub fn can_stop(&self, stopped: &[ProcessId]) -> Result<(), StopRefusal> {
+        if self.sole_executor.is_some_and(|it| stopped.contains(&it)) {
+            return Err(StopRefusal::SoleExecutor);
+        }
         let stays = |it: &&Voter| {
             it.shortfall.is_none() && !it.is_drained && !stopped.contains(&it.process)
         };
@@ -433,6 +444,14 @@ mod tests {
             assert_eq!((shard.tolerance(), found.collect()), (tolerance, stoppable), "{shard:?}");
             assert!(!shard.is_healthy());
         }
+    }
+
+    #[test]
+    fn a_shard_cannot_do_without_its_sole_executor() {
+        let shard = Assessment { sole_executor: Some(ProcessId(0)), ..with_third(|_| ()) };
+        assert!(shard.is_healthy() && shard.can_stop(&[ProcessId(1)]).is_ok());
+        assert_eq!(shard.can_stop(&[ProcessId(0)]), Err(StopRefusal::SoleExecutor));
+        assert_eq!(shard.tolerance(), 0);
     }
 
     #[test]

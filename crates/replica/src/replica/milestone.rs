@@ -13,8 +13,6 @@ pub enum Milestone {
     TransactionsDropped,
     /// The held logs have overflowed, so this follower gives up its database.
     DatabaseGivenUp,
-    /// The early logs of an undeclared host are committed although its database has changed.
-    StaleLogsKept,
     /// A restart loads the stored snapshot, although it could replay the Raft log.
     ReplaySkipped,
     /// A save is requested only because a replay would take much longer.

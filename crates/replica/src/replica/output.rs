@@ -460,6 +460,8 @@ pub struct Status {
     pub leader_accepts_logs: bool,
     /// The host has been told that it leads, and has not stepped down since.
     pub is_announced: bool,
+    /// On the leader: why its host does not execute, and what the operator can do.
+    pub obstacle: Option<&'static str>,
     /// The operator is about to stop it, so it avoids leadership.
     pub is_drained: bool,
     /// The level of the shard.

@@ -178,7 +178,7 @@ fn freeze_transfer_target(round: &mut Round) {
     begin_transfer_back(round, leader);
     round.injector.idle(9);
     round.freeze(&[PREFERRED], 800..=1_800);
-    await_preferred_leader(round);
+    round.shard.await_leader_among(&[PREFERRED]);
 }
 
 /// The target campaigns just after the leader has aborted the transfer, and that must cost no logs.
@@ -200,7 +200,7 @@ fn campaign_late(round: &mut Round) {
     round.shard.set_frozen(PREFERRED, false);
     round.load(DELAY_MS..=3 * DELAY_MS);
     round.shard.links().heal();
-    await_preferred_leader(round);
+    round.shard.await_leader_among(&[PREFERRED]);
 }
 
 /// Returns the next leader, without load, so that a returning process catches up sooner.
@@ -218,15 +218,6 @@ fn begin_transfer_back(round: &mut Round, leader: usize) {
     let transfers = round.shard.transfers_begun(leader);
     round.shard.start(PREFERRED);
     round.shard.await_transfers_begun(leader, transfers + 1);
-}
-
-/// If it had already won, the freeze deposed it, and only a restart makes it preferred again.
-fn await_preferred_leader(round: &mut Round) {
-    if !round.shard.await_leading_or_diverged(PREFERRED) {
-        round.shard.kill(PREFERRED);
-        round.shard.start(PREFERRED);
-        round.shard.await_leader_among(&[PREFERRED]);
-    }
 }
 
 fn shut_down_leader(round: &mut Round) {

@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use std::{fmt, fs};
 
-use mako_raft::shard::report::{DatabaseState, Report, Role, WaitsFor};
+use mako_raft::shard::report::{Report, Role, WaitsFor};
 
 use super::audit::{now_us, total, Audit, Findings};
 use super::links::Links;
@@ -69,9 +69,14 @@ pub struct LoadedShard {
 impl LoadedShard {
     /// Starts no process yet.
     pub fn new(setup: Setup) -> Self {
+        // The host only records its callbacks, so it may lead again after it has lost logs.
+        let mut settings = "on_step_down: saves_as_leader\n".to_owned();
+        if !setup.has_preferred_leader {
+            settings += "preferred_leader: none";
+        }
         let cluster = Cluster::new(Shape {
             voters: setup.voters,
-            settings: if setup.has_preferred_leader { "" } else { "preferred_leader: none" }.into(),
+            settings,
             data: setup.is_durable.then(|| "data".into()),
             has_host_names: true,
             ..Shape::default()
@@ -313,17 +318,6 @@ impl LoadedShard {
                 }
             }
             newest.map(|(_, i)| i).ok_or_else(|| format!("the roles are {roles:?}"))
-        })
-    }
-
-    /// Returns true if the process leads under load.
-    pub fn await_leading_or_diverged(&mut self, i: usize) -> bool {
-        wait::every(FAST_POLL, "the preferred leader to lead", TIMEOUT, || {
-            self.feed();
-            let report = self.checked_report(i);
-            let leads = report.role() == Some(Role::Leader) && self.is_submitting[i];
-            let has_diverged = report.database_state == DatabaseState::Diverged;
-            (leads || has_diverged).then_some(leads).ok_or(report.database_state)
         })
     }
 

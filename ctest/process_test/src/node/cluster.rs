@@ -4,13 +4,14 @@ use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
 use std::ops::{Index, IndexMut};
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 use super::checker::check_complete;
 use super::history::History;
 use super::Node;
 use crate::harness::topology::{self, Member};
-use crate::harness::{status_port, wait, Scratch};
+use crate::harness::{programs, status_port, wait, Scratch};
 
 const FIRST_PORT: u16 = 21_000;
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -35,6 +36,8 @@ pub struct Shape {
     pub callbacks: &'static str,
     /// Writes names instead of addresses. The replicas' environment must resolve them.
     pub has_host_names: bool,
+    /// Each process declares that the program uses Mako's own startup.
+    pub has_sole_executor: bool,
 }
 
 impl Default for Shape {
@@ -49,6 +52,7 @@ impl Default for Shape {
             data: None,
             callbacks: "return",
             has_host_names: false,
+            has_sole_executor: false,
         }
     }
 }
@@ -175,6 +179,9 @@ impl Cluster {
     pub fn launch_with_action(&mut self, i: usize, action: i32) {
         self[i].spawn();
         self[i].run("elections_on");
+        if self.shape.has_sole_executor {
+            self[i].expect("sole_executor", "0");
+        }
         self.begin_incarnation(i, action);
     }
 
@@ -236,6 +243,31 @@ impl Cluster {
         }
     }
 
+    /// The exit status and the output of `mako-raft status` with these further arguments.
+    pub fn status(&self, arguments: &[&str]) -> (i32, String) {
+        let mut command = Command::new(programs::path("mako-raft"));
+        command.arg("status").arg("-f").arg(self.topology_file()).args(arguments);
+        let output = command.output().unwrap();
+        let text = [output.stdout, output.stderr].concat();
+        (output.status.code().unwrap(), String::from_utf8_lossy(&text).into_owned())
+    }
+
+    /// Waits until `mako-raft status` exits with `code` and prints `text`.
+    #[track_caller]
+    pub fn await_status(&self, code: i32, text: &str) {
+        let mut last = Default::default();
+        let is_shown = wait::poll(DELIVERY_TIMEOUT, || {
+            last = self.status(&[]);
+            (last.0 == code && last.1.contains(text)).then_some(())
+        });
+        assert!(
+            is_shown.is_some(),
+            "expected status {code} and {text:?}, not {}: {}",
+            last.0,
+            last.1
+        );
+    }
+
     /// Submits `count` logs to each partition, to all partitions at the same time.
     #[track_caller]
     pub fn submit_all(&self, i: usize, count: u64, bytes: usize) {
@@ -288,13 +320,14 @@ impl Cluster {
         self.shutdown_step("shutdown", processes, timeout);
     }
 
-    /// Runs the step on these processes at the same time. It must return 0.
+    /// Runs the step on these processes at the same time. It must complete, with or without lost logs.
     #[track_caller]
     pub fn shutdown_step(&self, step: &str, processes: &[usize], timeout: Duration) {
         let commands: Vec<_> = processes.iter().map(|&i| (i, self[i].begin(step))).collect();
         for (i, pending) in commands {
             let answer = self[i].finish(pending, timeout);
-            assert!(answer.starts_with("0 "), "{}: {step} answered {answer}", self[i].name());
+            let is_complete = answer.starts_with("0 ") || answer.starts_with("2 ");
+            assert!(is_complete, "{}: {step} answered {answer}", self[i].name());
         }
     }
 

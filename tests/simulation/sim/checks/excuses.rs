@@ -60,8 +60,7 @@ pub fn may_be_speculative(world: &World, life: &Process) -> bool {
         OnStepDown::SavesAsLeader => false,
         OnStepDown::Undo => is_executing,
         OnStepDown::Reload => is_executing || has_led,
-        // An early log may have been executed on stale data, even if it was committed.
-        OnStepDown::Unknown => has_led || life.account().totals.accepted > 0,
+        OnStepDown::Unknown => is_executing || has_led,
     };
     let may_inherit = life.snapshots.has_loaded
         && world.incarnations(life.shard).any(|it| it.snapshots.has_saved_as_last_resort());

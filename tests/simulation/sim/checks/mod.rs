@@ -6,6 +6,7 @@
 //! - `databases.rs`, `completeness.rs`, `durability.rs`, `snapshots.rs`, `excuses.rs`: where the data is
 //! - `bank.rs`, `audit.rs`, `floor.rs`, `formats.rs`, `transfers.rs`: the host with a watermark
 //! - `promise.rs`, `core.rs`, `loss.rs`: exit status 0, a working core, and lost data
+//! - `sole_executor.rs`: a shard in which only the designated process executes
 //! - `backlog.rs`: how much a leader commits and accepts during an overload
 //! - `recovery/`: the end of every run
 //! - `tolerance.rs`: what may be lost without breaking a promise
@@ -34,6 +35,7 @@ pub mod reads;
 pub mod recovery;
 pub mod settling;
 pub mod snapshots;
+pub mod sole_executor;
 pub mod tolerance;
 pub mod transfers;
 
@@ -95,8 +97,6 @@ pub struct Seen {
     pub has_skipped_replay: bool,
     pub has_recorded_difference: bool,
     pub equal_checks: u64,
-    /// It has kept an early log that was executed on stale data.
-    pub has_stale_log: bool,
 
     /// The software of each peer, as of its last connection.
     pub peers: BTreeMap<ProcessId, Software>,

@@ -6,8 +6,11 @@ use mako_raft::replica::output::{Delivery, Event, Gate, Leadership, Outputs, Rol
 use mako_raft::types::snapshot::SnapshotTask;
 
 use super::audit::DATABASES_ARE_EQUAL;
-use super::{bank, completeness, ensure, lineages, reads, snapshots, Checked, Violation};
+use super::{
+    bank, completeness, ensure, lineages, reads, snapshots, sole_executor, Checked, Violation,
+};
 use crate::sim::coverage::Count;
+use crate::sim::host::ledger::Ledger;
 use crate::sim::host::Contents;
 use crate::sim::plan::{position, Feature};
 use crate::sim::process::Process;
@@ -130,14 +133,19 @@ fn lose(
     let (life, cx) = (&mut world.lives[id], &mut world.cx);
     let logs = life.threads.intakes.account.lose(position(partition), count as usize)?;
     cx.story(|| format!("loses {count} logs of partition {partition}"));
+    let has_gap = life.host.ledger().is_some_and(Ledger::has_gap);
+    if let Some(ledger) = life.host.ledger_mut() {
+        ledger.log_lost();
+    }
     cx.coverage.count_many(Count::Lost, count.into());
     if life.account().queued_in_hope {
         cx.coverage.count_many(Count::LostEarly, count.into());
     }
     let (account, text) =
         (life.account(), || format!("p{}, partition {partition}: {count} logs", life.machine));
-    // A host with a watermark also loses the logs that follow a refused one.
-    let has_cause = account.knew_other_leader || is_superseded || life.host.has_watermark();
+    // A host also loses the logs that follow a dropped one, and with a watermark any refused one.
+    let has_cause =
+        account.knew_other_leader || is_superseded || has_gap || life.host.has_watermark();
     ensure(
         !account.announced || has_cause || life.is_leaving(),
         "nothing is lost while no other run is known to lead",
@@ -157,6 +165,9 @@ fn lose(
 /// Runs before `event` takes effect.
 pub fn check_event(world: &mut World, id: LifeId, event: &Event) -> Checked {
     lineages::check_event(world, id, event)?;
+    if sole_executor::check_event(world, id, event)? {
+        return Ok(());
+    }
     let life = &mut world.lives[id];
     match event {
         Event::Gate(Gate::Queue) if !life.is_announced() => {
@@ -188,7 +199,8 @@ fn announce(world: &mut World, id: LifeId, change: Leadership) -> Checked {
     let life = &world.lives[id];
     // An adoption, a halt, a removal or the end of a host's execution needs no known successor.
     let adopts = world.incarnations(life.shard).any(|it| it.snapshots.may_adopt(&it.status));
-    let may_step_down = adopts || life.host.has_watermark() || is_excluded(world, life);
+    let has_gap = life.host.ledger().is_some_and(Ledger::has_gap);
+    let may_step_down = adopts || has_gap || life.host.has_watermark() || is_excluded(world, life);
     world.lives[id].intakes.account.announce(change, may_step_down)?;
     let life = &world.lives[id];
     let name = || format!("p{}", life.machine);
@@ -231,7 +243,6 @@ fn reach(world: &mut World, id: LifeId, milestone: Milestone) -> Checked {
         }
         Milestone::ReplaySave => cx.count(Count::ReplaySave),
         Milestone::Shortcut => cx.count(Count::Shortcut),
-        Milestone::StaleLogsKept => life.seen.has_stale_log = true,
         // A rebuild would otherwise hide a difference that an unattended check has found.
         Milestone::DigestsDiffer => ensure(shard.may_differ(), DATABASES_ARE_EQUAL, text)?,
         Milestone::DifferenceRecorded => {
@@ -253,6 +264,9 @@ fn reach(world: &mut World, id: LifeId, milestone: Milestone) -> Checked {
             // A follower may have applied the last finding after the operator's command.
             shard.has_seen_difference = false;
             cx.count(Count::Adoption);
+            if let Some(ledger) = life.host.ledger_mut() {
+                ledger.database_replaced();
+            }
             let is_diverged = life.host.bank().is_some_and(|it| it.has_lost_log());
             ensure(
                 !is_diverged || life.snapshots.is_asked_to_adopt,

@@ -193,7 +193,10 @@ pub fn check_loaded(world: &mut World, id: LifeId, slots: &[(PartitionId, Slot)]
         .database
         .has_loaded(life.status.first_in_memory.0 - 1, shard.log.logs(life.lineage));
     (life.snapshots.has_loaded, life.snapshots.exposure_at_load) = (true, Exposure::of(life));
-    (life.intakes.account.delivered, life.seen.has_stale_log) = (0, false);
+    life.intakes.account.delivered = 0;
+    if let Some(ledger) = life.host.ledger_mut() {
+        ledger.database_replaced();
+    }
     let has_led = life.account().announcements > 0 && life.host.bank().is_some();
     world.cx.count_if(is_sole_voter && has_led, Count::SoleVoterReloads);
     Ok(())

@@ -82,6 +82,14 @@ pub fn refuse_log(world: &mut World, machine: MachineId) -> Struck {
     Ok(leader.and_then(|it| world.with(it, refuse)).is_some())
 }
 
+pub fn drop_log(world: &mut World, machine: MachineId) -> Struck {
+    let leader = world.leader(world.machines[machine].shard).map(|it| it.machine);
+    let drop_next = |threads: &mut Threads, _: &mut Context| {
+        threads.host.ledger_mut().filter(|it| it.is_executing()).map(|it| it.drops_next = true)
+    };
+    Ok(leader.and_then(|it| world.with(it, drop_next)).flatten().is_some())
+}
+
 /// The leader's host loses its leadership, and its process survives.
 pub fn depose(world: &mut World, leader: MachineId) -> Struck {
     match world.cx.random.chance(500) {

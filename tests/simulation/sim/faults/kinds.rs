@@ -72,6 +72,15 @@ impl Fault {
         row.needs.iter().all(|&it| features.has(it))
             && !features.has_any(row.excludes)
             && (row.is_planned || !features.has(Planned))
+            && !(features.has(SoleExecutor) && self.needs_other_leader())
+    }
+
+    /// It follows a course, or a procedure of the operator, in which leadership moves.
+    fn needs_other_leader(self) -> bool {
+        use Fault::*;
+        let is_course =
+            matches!(self, Twin | RollBack | OldMembers | Figure8 | Bridge | LoneAdoption);
+        is_course || matches!(self, Adopt | Replace | MemberChange | Move | Force | Restore)
     }
 }
 
@@ -138,6 +147,8 @@ table! {
         SavesHang "saves-hang" => often(100, hosts::hang_saves).needs(&[Snapshots]).can_last(),
         /// The leader's next log is refused.
         Refusal "refusal" => often(400, hosts::refuse_log).needs(&[Watermark]),
+        /// The same for a ledger, which is not told.
+        DroppedLog "dropped-log" => often(200, hosts::drop_log).excludes(&[Watermark, Overload, UndoOnRefusal]),
         /// A ledger that does not lead executes a transaction.
         StrayLog "stray-log" => often(300, hosts::submit_stray_log).needs(&[Snapshots]).excludes(&[Watermark]),
         /// Five leaders in a row refuse a client's log.

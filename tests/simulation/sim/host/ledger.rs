@@ -4,7 +4,7 @@
 //! With them it collects its transactions in batches, and works only once it has been announced.
 //! With the feature `overload` it executes after the commit, like an ordinary `Shard` host.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use mako_raft::ids::RunId;
 use mako_raft::replica::notifier::{Call, Outcome};
@@ -18,6 +18,8 @@ use crate::sim::coverage::Count;
 use crate::sim::plan::{position, Feature, Plan};
 use crate::sim::process::intake::Intakes;
 use crate::sim::world::Context;
+
+pub const NO_GAP: &str = "no log of a host is committed after one that was lost or dropped";
 
 #[derive(Clone, Default)]
 struct Partition {
@@ -37,7 +39,15 @@ pub struct Ledger {
     author: Author,
     /// The last slot that each undecided transaction has seen.
     reads: HashMap<LogName, u64>,
+    /// A log has been lost or dropped unnoticed, and its transaction is still in the database.
+    has_gap: bool,
+    /// The logs that were accepted meanwhile.
+    after_gap: HashSet<LogName>,
+    /// Its next batch is refused, and it is not told.
+    pub drops_next: bool,
     leads: bool,
+    /// It has been announced as leader, or one of its logs has been accepted.
+    has_acted_as_leader: bool,
     is_paused: bool,
     /// When the last pause began.
     paused_us: u64,
@@ -61,7 +71,11 @@ impl Ledger {
             partitions: vec![Partition::default(); cx.plan.partitions],
             author: Author::new(run, cx.plan.partitions),
             reads: HashMap::new(),
+            has_gap: false,
+            after_gap: HashSet::new(),
+            drops_next: false,
             leads: false,
+            has_acted_as_leader: false,
             is_paused: false,
             paused_us: 0,
             is_in_callback: false,
@@ -80,8 +94,14 @@ impl Ledger {
                 ..common
             });
         }
-        let kind = HostKind::declared(self.on_step_down, plan.has(Feature::Pause));
-        self.has_snapshots.then_some(HostProfile { kind, ..common })
+        let has_sole_executor = plan.has(Feature::SoleExecutor);
+        Some(if self.has_snapshots {
+            let kind = HostKind::declared(self.on_step_down, plan.has(Feature::Pause));
+            HostProfile { kind, has_sole_executor, ..common }
+        } else {
+            let kind = if self.has_files { HostKind::AfterCommit } else { HostKind::default() };
+            HostProfile { kind, has_sole_executor, ..HostProfile::default() }
+        })
     }
 
     pub fn has_snapshots(&self) -> bool {
@@ -94,6 +114,20 @@ impl Ledger {
 
     pub fn on_step_down(&self) -> OnStepDown {
         self.on_step_down
+    }
+
+    /// None of its further logs may be committed.
+    pub fn has_gap(&self) -> bool {
+        self.has_gap
+    }
+
+    pub fn log_lost(&mut self) {
+        self.has_gap |= self.executes_first();
+    }
+
+    /// Its database has been loaded, or has been declared the truth.
+    pub fn database_replaced(&mut self) {
+        self.has_gap = false;
     }
 
     /// The number of transactions that it has executed.
@@ -177,7 +211,7 @@ impl Ledger {
         let print = LogPrint::of(&log);
         let effect = if self.can_undo() { Effect::NONE } else { self.speculation(&[print]) };
         let partition = &mut self.partitions[partition];
-        let has_read = self.has_snapshots && !self.executes_after_commit;
+        let has_read = (self.has_snapshots || !self.has_files) && !self.executes_after_commit;
         self.reads.extend(print.name.filter(|_| has_read).map(|it| (it, partition.table.slot)));
         partition.table.state = partition.table.state.then(effect);
         partition.batch.push((log, 0));
@@ -195,11 +229,21 @@ impl Ledger {
         // A host can undo only if its submit function has a result.
         let kinds: &[_] =
             if self.can_undo() { &[NotLeader, Error] } else { &[NotLeader, Error, Dropped] };
-        let (table, kind) = (self.table(partition), cx.random.pick(kinds));
+        let (table, mut kind) = (self.table(partition), cx.random.pick(kinds));
+        if std::mem::take(&mut self.drops_next) {
+            intakes.refuse_next();
+            kind = Dropped;
+        }
         let batch = std::mem::take(&mut self.partitions[partition].batch);
         if intakes.submit(partition, &batch, kind, cx) {
             intakes.seal(partition, cx);
             self.partitions[partition].table = table;
+            self.has_acted_as_leader = true;
+            if self.has_gap {
+                self.after_gap.extend(batch.iter().filter_map(|(log, _)| LogPrint::of(log).name));
+            }
+        } else if kind == Dropped && (self.has_acted_as_leader || !intakes.is_closed()) {
+            self.log_lost();
         }
         true
     }
@@ -210,12 +254,16 @@ impl Ledger {
         self.on_step_down == OnStepDown::Undo
     }
 
-    /// The effect that its own transactions have before they commit. Files outlive the process, so
-    /// a host that has them applies only committed logs, whatever it has declared.
+    /// Files outlive the process, so a host that has them applies only committed logs.
+    fn executes_first(&self) -> bool {
+        !self.has_files && self.on_step_down != OnStepDown::SavesAsLeader
+    }
+
+    /// The effect that its own transactions have before they commit.
     fn speculation(&self, logs: &[LogPrint]) -> Effect {
-        match self.has_files || self.on_step_down == OnStepDown::SavesAsLeader {
-            true => Effect::NONE,
-            false => Effect::of(logs),
+        match self.executes_first() {
+            true => Effect::of(logs),
+            false => Effect::NONE,
         }
     }
 
@@ -253,9 +301,9 @@ impl Ledger {
     pub fn check_reads(&mut self, logs: &[LogPrint], last_foreign: u64) -> Checked {
         logs.iter().try_for_each(|log| {
             let read = log.name.and_then(|name| self.reads.remove(&name));
-            // An undeclared host keeps its early logs and is warned. It is never reported as clean.
-            let is_stale = self.on_step_down != OnStepDown::Unknown
-                && read.is_some_and(|it| it < last_foreign);
+            let follows_gap = log.name.is_some_and(|name| self.after_gap.contains(&name));
+            ensure(!follows_gap, NO_GAP, || log.to_string())?;
+            let is_stale = read.is_some_and(|it| it < last_foreign);
             ensure(!is_stale, "a committed transaction has read all earlier logs", || {
                 format!("{log} has read slot {read:?}, and follows slot {last_foreign}")
             })
@@ -316,7 +364,7 @@ impl Ledger {
     ) -> Result<Option<Outcome>, Violation> {
         match call {
             Call::Announce(Leadership::Gained { .. }) => {
-                (self.leads, self.is_eager) = (true, false);
+                (self.leads, self.has_acted_as_leader, self.is_eager) = (true, true, false);
                 cx.count(Count::Start);
             }
             Call::Announce(Leadership::Lost) => {

@@ -19,6 +19,7 @@ pub mod status;
 
 use std::fmt::Debug;
 
+use mako_raft::ids::Level;
 use mako_raft::replica::output::Role;
 use mako_raft::replica::Replica;
 use mako_raft::types::digest::{CheckProgress, CheckVerdict, Comparison};
@@ -29,6 +30,7 @@ use super::checks::audit::DATABASES_ARE_EQUAL;
 use super::checks::bank::{is_wrong, WRONG_IS_REPORTED};
 use super::checks::exemptions::Exemption;
 use super::checks::recovery::bank::adopt_last_databases;
+use super::checks::recovery::ledger::has_no_executor;
 use super::checks::settling::Phase;
 use super::checks::{ensure, reads, tolerance, Checked, Violation};
 use super::coverage::Count;
@@ -37,6 +39,9 @@ use super::plan::Feature;
 use super::process::Process;
 use super::world::files::voters_in;
 use super::world::{MachineId, World, LIVENESS_MS, POLL_US};
+
+/// The operator reacts after no host could execute for this long.
+const NO_EXECUTOR_US: u64 = 3_000_000;
 
 /// Starts every process, and often waits for a leader before the faults begin.
 pub fn deploy(world: &mut World) -> Checked {
@@ -85,6 +90,16 @@ fn tend(world: &mut World, number: usize) {
         return;
     }
     members::tend(world, number);
+    let is_stopped = has_long_had_no_executor(world, number);
+    if is_stopped && advises_adoption(world, number) {
+        let leader = world.leader(number).filter(|it| !it.status.is_witness);
+        let complete = leader.or_else(|| world.running(number).find(|it| !it.status.is_witness));
+        if let Some(machine) = complete.map(|it| it.machine) {
+            adopt(world, machine);
+        }
+        world.cx.shards[number].no_executor_us = None;
+        return;
+    }
     for machine in world.members(number) {
         // With a stale file that lists no other voter, a restart could bootstrap a second lineage.
         let file = world.machines[machine].file.as_ref();
@@ -98,6 +113,11 @@ fn tend(world: &mut World, number: usize) {
         // Only a restart repairs a host that cannot load, and a leader that leaves needs a successor.
         let shard = world.shard_of(life);
         let is_needed = match life.host.ledger() {
+            // The program's run is over.
+            Some(_) if world.cx.plan.has(Feature::SoleExecutor) => false,
+            Some(ledger) if is_stopped && ledger.has_gap() => {
+                !ledger.has_snapshots() || !advises_adoption(world, number)
+            }
             Some(ledger) => {
                 ledger.on_step_down() != OnStepDown::Reload
                     && world.is_calm
@@ -126,6 +146,24 @@ fn tend(world: &mut World, number: usize) {
             world.start(machine);
         }
     }
+}
+
+/// No ledger may execute, and none has reloaded by itself.
+fn has_long_had_no_executor(world: &mut World, shard: usize) -> bool {
+    let (now, plan) = (world.now(), &world.cx.plan);
+    let is_stopped = !plan.features.has_any(&[Feature::Watermark, Feature::SoleExecutor])
+        && has_no_executor(world);
+    let since = &mut world.cx.shards[shard].no_executor_us;
+    *since = is_stopped.then(|| since.unwrap_or(now));
+    since.is_some_and(|at| now - at >= NO_EXECUTOR_US)
+}
+
+/// A restart could leave its replica without a database, because no snapshot source remains.
+fn advises_adoption(world: &World, shard: usize) -> bool {
+    let can_adopt =
+        |it: &Process| it.host.saving_ledger().is_some() && it.software.max_level >= Level::EPOCHS;
+    world.running(shard).all(can_adopt)
+        && world.leader(shard).is_some_and(|it| it.status.snapshot.sources == 0)
 }
 
 /// Every database has diverged before the first snapshot, so the disks still have the whole Raft log.

@@ -222,5 +222,12 @@ table! {
         Wakeful "wakeful" => often(100),
         /// A turn often takes only one message.
         SmallTurns "small-turns" => often(300),
+
+        /// Only the designated process executes, as in a program with Mako's own startup.
+        SoleExecutor "sole-executor" => often(150).rule(|it| {
+            let needs_failover = it.has_any(&[Planned, Reckless, LastingFaults, TakeAway]);
+            let is_other_host = it.has_any(&[Watermark, Overload, HostFiles, FirstRelease, EarlierReleases]);
+            only_if(it.has(Discovery) && !needs_failover && !is_other_host)
+        }),
     }
 }

@@ -150,6 +150,9 @@ impl Threads {
         if let Some(bank) = self.host.bank_mut() {
             (bank.fails_next_undo, bank.stops_late) = (false, false);
         }
+        if let Some(ledger) = self.host.ledger_mut() {
+            ledger.drops_next = false;
+        }
     }
 
     // The shutdown.

@@ -84,6 +84,8 @@ pub struct Shard {
     pub is_replacing: bool,
     /// Somebody has asked for another leader than the preferred one.
     pub has_new_preference: bool,
+    /// Since when the operator has seen that no ledger may execute.
+    pub no_executor_us: Option<u64>,
 
     pub log: CommittedLog,
     pub history: History,
@@ -130,6 +132,7 @@ impl Shard {
             is_recovering: false,
             is_replacing: false,
             has_new_preference: false,
+            no_executor_us: None,
             log: CommittedLog::default(),
             audit: Audit::new(plan.shards > 1),
             clean: CleanDatabases::default(),

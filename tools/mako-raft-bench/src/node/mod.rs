@@ -75,6 +75,7 @@ pub fn run(options: &NodeOptions) -> Result<(), String> {
                 .map_err(|error| error.to_string())?;
         }
     }
+    helper::set_on_step_down(helper::OnStepDown::SavesAsLeader);
     helper::setup2(0, 0).map_err(|error| error.to_string())?;
     say("ready version=1");
     obey(&streams)

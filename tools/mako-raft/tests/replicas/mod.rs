@@ -196,6 +196,9 @@ pub fn be_one_if_told() {
             std::thread::park();
         }
     }
+    if directory.is_none() {
+        helper::set_on_step_down(helper::OnStepDown::SavesAsLeader);
+    }
     helper::setup2(0, 0).unwrap();
     let mut was_leader = false;
     loop {

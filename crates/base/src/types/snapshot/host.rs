@@ -32,11 +32,8 @@ pub enum SaveMode {
 }
 
 /// When a host executes its transactions, and how it can be stopped.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostKind {
-    /// It has declared nothing, and may execute first.
-    #[default]
-    Undeclared,
     /// It changes its database only when a committed log is delivered.
     AfterCommit,
     /// It executes a transaction before it submits the log.
@@ -51,11 +48,17 @@ pub enum HostKind {
     WithWatermark,
 }
 
+/// A host that declares nothing is assumed to execute first.
+impl Default for HostKind {
+    fn default() -> Self {
+        Self::declared(OnStepDown::Unknown, false)
+    }
+}
+
 impl HostKind {
     /// The kind of a host without a watermark. A pause callback alone implies `Reload`.
     pub fn declared(on_step_down: OnStepDown, can_pause: bool) -> Self {
         match (on_step_down, can_pause) {
-            (OnStepDown::Unknown, false) => Self::Undeclared,
             (OnStepDown::Unknown, true) => Self::declared(OnStepDown::Reload, true),
             _ => Self::ExecutesFirst { on_step_down, can_pause },
         }
@@ -64,7 +67,6 @@ impl HostKind {
     /// What it does with executed transactions when it steps down.
     pub fn on_step_down(self) -> OnStepDown {
         match self {
-            Self::Undeclared => OnStepDown::Unknown,
             Self::AfterCommit => OnStepDown::SavesAsLeader,
             Self::ExecutesFirst { on_step_down, .. } => on_step_down,
             Self::WithWatermark => OnStepDown::Reload,
@@ -76,7 +78,7 @@ impl HostKind {
         matches!(self, Self::ExecutesFirst { can_pause: true, .. } | Self::WithWatermark)
     }
 
-    /// It is known to execute a transaction before it submits the log.
+    /// It executes a transaction before it submits the log.
     pub fn executes_first(self) -> bool {
         matches!(self, Self::ExecutesFirst { .. } | Self::WithWatermark)
     }
@@ -110,6 +112,8 @@ pub struct HostProfile {
     pub format: u32,
     /// Early logs are refused as soon as another leader is known, instead of being kept for a while.
     pub follows_at_once: bool,
+    /// Only the designated process executes, and only on a database that began empty.
+    pub has_sole_executor: bool,
 }
 
 /// How the host learned that a log was not accepted.

@@ -82,6 +82,9 @@ pub struct Settings {
     pub preferred_leader: PreferredLeader,
     /// What the election callback is called with.
     pub election_codes: ElectionCodes,
+    /// `election_codes` was given, so a default that the host has declared does not apply.
+    #[doc(hidden)]
+    pub has_election_codes: bool,
     /// Accepted and not yet committed, per partition; `None`: by what the process may use.
     pub queue_bytes: Option<u64>,
     /// The Raft log in memory, per process; `None`: by what the process may use.
@@ -225,6 +228,22 @@ pub struct ElectionCodes {
     pub lost: Option<i32>,
 }
 
+impl ElectionCodes {
+    /// Reads the YAML text of the setting.
+    ///
+    /// # Errors
+    /// What the text has, and what was expected.
+    #[doc(hidden)]
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let key = KEYS.iter().find(|key| matches!(key.kind, Kind::ElectionCodes)).expect("it is a setting");
+        let node = yaml::parse(text).map_err(|fault| format!("{}; expected {}", fault.found, key.allowed()))?;
+        let mut settings = Settings::default();
+        values::set(&mut settings, key, &node, None)
+            .map_err(|refusal| format!("{}; expected {}", refusal.found, refusal.expected))?;
+        Ok(settings.election_codes)
+    }
+}
+
 /// `raft.durability`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
@@ -255,6 +274,7 @@ impl Default for Settings {
             busy_poll_us: 0,
             preferred_leader: PreferredLeader::Designated,
             election_codes: ElectionCodes { first: None, gained: None, lost: None },
+            has_election_codes: false,
             queue_bytes: None,
             log_memory_bytes: None,
             max_log_bytes: 0,
@@ -339,6 +359,7 @@ impl Settings {
             }
         }
         settings.adapts_election = !given.contains_key("election_ms");
+        settings.has_election_codes = given.contains_key("election_codes");
         settings.check_together(&given)?;
         settings.tls.check(&given)?;
         settings.tls.check_operators("tls.operators", &settings.operators, &given)?;

@@ -18,17 +18,11 @@ use crate::replica::config::ReplicaConfig;
 use crate::replica::log_start::Timestamps;
 use crate::replica::logs::dispatcher::{Dispatcher, Release};
 use crate::replica::logs::outbox::Outbox;
-use crate::replica::milestone::Milestone;
 use crate::replica::node::Node;
 use crate::replica::output::{Event, Leadership, Severity};
 use crate::replica::payload::Chunk;
 use crate::types::cluster::ClusterEpoch;
 use crate::types::snapshot::{HostProfile, OnStepDown, RefusalKind, SaveMode, TimestampLimits};
-
-const STALE_LOGS: &str = "committing logs that were submitted before this host was announced as \
-    leader, although it has since received logs of others; if it had executed them, they may \
-    overwrite newer data. Submit only after the election callback, or set raft.on_step_down so \
-    that such logs are refused";
 
 /// What the replica knows about its host. An input with a [`View`], or with the finding of a check,
 /// may add actions, which the caller must get from [`Host::take_actions`] at once.
@@ -93,7 +87,7 @@ impl Host {
         self.tenures.validate(self.changes, view.dispatcher.committed());
         if is_announced && !self.gate.is_deposed() {
             assert!(view.shard.has_database, "a host leads without a database");
-            assert!(!database.must_not_execute(), "a host with a watermark leads after a loss");
+            assert!(!database.must_not_execute(), "a host leads after a loss");
         }
         if database.undo().running().is_some() {
             assert!(
@@ -186,8 +180,13 @@ impl Host {
     /// Announces changes of leadership, and opens or closes the gate for the host's logs.
     pub fn update_gate(&mut self, view: &View) {
         let (database, is_stale) = (&self.database, view.dispatcher.streams().has_foreign_data());
+        // The queued logs are about to be lost, which may rule out the announcement.
+        let loses_logs = database.executes_first()
+            && self.gate.ends_queue(is_stale)
+            && view.outbox.has_queued_transactions();
         let is_ready = self.gate.awaits_announcement().is_some_and(|since| {
             view.dispatcher.delivered_index() >= since
+                && !loses_logs
                 && !Impediments::new(self, *view).delays_announcement()
         });
         let conditions = Conditions {
@@ -195,13 +194,11 @@ impl Host {
             holds_submitters: view.is_transferring
                 || view.claims.adoption == Some(AdoptionClaim::HeldSubmitters),
             // A host with a watermark has no early queue.
-            may_be_stale: is_stale && database.executes_first() || database.uses_watermark(),
+            may_be_stale: is_stale && database.executes_first()
+                || database.uses_watermark()
+                || database.must_not_execute(),
             follows_at_once: database.follows_at_once(),
         };
-        // An undeclared host may have executed its queued logs before its database changed.
-        let is_undeclared = !database.executes_first() && !database.applies_after_commit();
-        let has_stale_logs =
-            is_ready && is_stale && is_undeclared && view.outbox.has_queued_transactions();
 
         let (shard, term) = (&view.shard, view.node.map_or(Term(0), Node::term));
         let mut events = Vec::new();
@@ -216,11 +213,6 @@ impl Host {
             self.end_leadership(view);
         }
         if let Some(is_first) = gain {
-            if has_stale_logs && !is_lost {
-                self.database.stale_log_kept();
-                self.out.push(Action::Log(Severity::Warning, STALE_LOGS.to_owned()));
-                self.out.push(Action::Emit(Event::Milestone(Milestone::StaleLogsKept)));
-            }
             self.is_first_leader |= is_first;
             self.begin_leadership(term, view);
         }
@@ -339,7 +331,7 @@ impl Host {
 
     /// Returns whether the log invalidates a save or a load in progress.
     pub fn log_refused(&mut self, kind: RefusalKind) -> bool {
-        self.database.log_refused(kind)
+        self.database.log_refused(kind, !self.refuses_transactions())
     }
 
     /// Accepted logs have been lost.

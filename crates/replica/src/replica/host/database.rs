@@ -23,12 +23,12 @@ enum Taint {
     Probed,
     /// The host stepped down without a pause, so it may have held a batch.
     SteppedDown,
-    /// An undeclared host's early log was committed, and may have been executed on stale data.
-    Stale,
     /// A log was refused with an error code.
     Refused,
-    /// A log was refused and the host was not told.
+    /// A follower's log was refused, and the host was not told.
     Dropped,
+    /// The same for a host that has led, or whose other logs are accepted.
+    DroppedAsLeader,
     /// An accepted log was lost.
     Lost,
 }
@@ -115,7 +115,7 @@ impl Database {
         self.host.kind == HostKind::AfterCommit
     }
 
-    /// The host has declared that it executes a transaction before it submits the log.
+    /// The host executes a transaction before it submits the log.
     pub fn executes_first(&self) -> bool {
         self.host.kind.executes_first()
     }
@@ -124,10 +124,23 @@ impl Database {
         self.host.kind == HostKind::WithWatermark
     }
 
-    /// Further transactions could depend on one that is not in the log, and the watermark would
-    /// pass them.
+    /// Further transactions could depend on one that is not in the log. A watermark would also pass
+    /// a log whose refusal the host knows about.
     pub fn must_not_execute(&self) -> bool {
-        self.uses_watermark() && (self.taint != Taint::None || self.is_outvoted())
+        if self.uses_watermark() {
+            return self.taint != Taint::None || self.is_outvoted();
+        }
+        self.taint >= Taint::DroppedAsLeader && self.policy() != OnStepDown::SavesAsLeader
+    }
+
+    /// Only the designated process executes.
+    pub fn has_sole_executor(&self) -> bool {
+        self.host.has_sole_executor
+    }
+
+    /// The host has been told at least once that it leads.
+    pub fn has_led(&self) -> bool {
+        self.has_led
     }
 
     pub fn timestamp_limits(&self) -> Option<TimestampLimits> {
@@ -189,7 +202,8 @@ impl Database {
 
     /// Returns whether the submission invalidates a save or a load in progress. A further probe
     /// does not, because the database is speculative before and after it.
-    pub fn log_refused(&mut self, kind: RefusalKind) -> bool {
+    /// `keeps_logs`: other logs are accepted now.
+    pub fn log_refused(&mut self, kind: RefusalKind, keeps_logs: bool) -> bool {
         // Only the transactions between a start and a stop callback can be undone.
         if !self.is_leading && !self.is_stepping_down() {
             self.give_up_undo();
@@ -198,6 +212,9 @@ impl Database {
             _ if self.uses_watermark() => Taint::Dropped,
             RefusalKind::NotLeader if !self.has_led => Taint::Probed,
             RefusalKind::NotLeader | RefusalKind::Error => Taint::Refused,
+            RefusalKind::Dropped if keeps_logs || self.has_led || self.has_accepted => {
+                Taint::DroppedAsLeader
+            }
             RefusalKind::Dropped => Taint::Dropped,
         };
         let is_further_probe = taint == Taint::Probed
@@ -209,10 +226,6 @@ impl Database {
             OnStepDown::Undo => kind == RefusalKind::Dropped,
             OnStepDown::Unknown | OnStepDown::Reload => !is_further_probe,
         }
-    }
-
-    pub fn stale_log_kept(&mut self) {
-        self.taint = self.taint.max(Taint::Stale);
     }
 
     pub fn trust(&self) -> &Trust {
@@ -342,8 +355,7 @@ impl Database {
             _ if self.awaits_undo() => Speculative,
             (SavesAsLeader, _) | (_, Taint::None) => Clean,
             // A host cannot undo a refusal that it was not told about.
-            (_, Taint::Lost | Taint::Dropped) => Diverged,
-            (_, Taint::Stale) => Speculative,
+            (_, Taint::Lost | Taint::Dropped | Taint::DroppedAsLeader) => Diverged,
             (Undo, _) => Clean,
             (_, Taint::SteppedDown) | (Unknown, Taint::Probed) => Speculative,
             (_, Taint::Probed | Taint::Refused) if self.has_snapshots() => Diverged,
@@ -406,6 +418,9 @@ impl Database {
         if self.needs_reload() {
             "the database has diverged because accepted logs were lost; it will be reloaded from a \
              snapshot"
+        } else if self.must_not_execute() {
+            "the database has diverged: the host has executed logs that were accepted and then \
+             lost; this process does not lead until it restarts"
         } else {
             "the database may have diverged: the host has executed logs that were accepted and \
              then lost; this process is not preferred as leader until it restarts"
@@ -449,7 +464,7 @@ impl Database {
         let is_last_resort = (self.policy() == OnStepDown::Unknown
             || self.is_inherited_speculative && !self.needs_reload())
             && self.is_at_rest(has_undecided_logs)
-            && self.taint < Taint::Stale;
+            && self.taint < Taint::Refused;
         match self.state(has_undecided_logs) {
             DatabaseState::Clean => SaveAbility::Now,
             _ if self.is_leading && self.can_save_as_leader() => SaveAbility::WithPause,

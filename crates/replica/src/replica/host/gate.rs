@@ -29,7 +29,8 @@ pub struct Conditions {
     pub is_ready: bool,
     /// The accepted logs must be committed before the host steps down.
     pub holds_submitters: bool,
-    /// The host executes first, and another incarnation's log or a snapshot has changed its database.
+    /// The host executes first, and its database has changed by another incarnation's log or a
+    /// snapshot, or has transactions that are not in the log.
     pub may_be_stale: bool,
     /// Early logs are not kept while another leader is known.
     pub follows_at_once: bool,
@@ -67,6 +68,11 @@ impl SubmissionGate {
     /// The next update will make the host step down.
     pub fn is_deposed(&self) -> bool {
         self.is_deposed
+    }
+
+    /// The next update will lose the queued logs. For `may_be_stale`, see [`Conditions`].
+    pub fn ends_queue(&self, may_be_stale: bool) -> bool {
+        self.is_deposed || may_be_stale && self.queues_transactions
     }
 
     /// If the next update could announce the host: the first entry of the term.

@@ -32,6 +32,8 @@ pub enum NeverLeads {
     Out,
     /// Its database lacks logs.
     Witness,
+    /// Only the designated process executes.
+    NotExecutor,
 }
 
 /// When a member campaigns, from the earliest to the latest.
@@ -107,7 +109,7 @@ struct Effects {
     transfer: Transfer,
     /// Explains a transfer in the log.
     reason: &'static str,
-    /// Tells the operator why a host with a watermark does not execute.
+    /// Tells the operator why the host does not execute.
     obstacle: Option<&'static str>,
 }
 
@@ -124,6 +126,10 @@ const NO_EFFECT: Effects = Effects {
 };
 
 const NOT_CLEAN: &str = "this database is not clean, or is being saved";
+/// Replaces the obstacle of [`Impediment::AheadOfLog`] for a host without snapshots.
+const NEEDS_RESTART: &str = "the host cannot execute, because its database has transactions that \
+    are not in the log; if no other replica takes over, restart a replica whose database has \
+    diverged, so that it replays the log";
 
 macro_rules! impediments {
     ($($(#[$doc:meta])* $name:ident: $counts:expr => { $($field:ident: $value:expr),* $(,)? })*) => {
@@ -152,6 +158,15 @@ impediments! {
         reason: "this process is drained",
     }
     Learner: Counts::Yes => { request: Some(NeverLeads::Learner) }
+    /// Its host only replays. The leader's assessment accounts for that.
+    NotExecutor: Counts::Yes => {
+        request: Some(NeverLeads::NotExecutor),
+        abstains: true,
+        announcement: Announcement::Withdrawn,
+        leader: Leader::Resigns,
+        transfer: Transfer::Refused,
+        reason: "only the designated process executes",
+    }
     ShuttingDown: Counts::No(Shortfall::ShuttingDown) => {
         request: Some(NeverLeads::Leaving),
         abstains: true,
@@ -209,7 +224,7 @@ impediments! {
         reason: "the host has not undone its dropped transactions",
         obstacle: Some("the host cannot execute until it has undone its dropped transactions"),
     }
-    /// The host has a watermark, which would pass transactions that depend on lost ones.
+    /// The host's next transactions could depend on one that is not in the log.
     AheadOfLog: Counts::No(Shortfall::Database(DatabaseState::Diverged)) => {
         candidacy: Candidacy::Unfit,
         announcement: Announcement::Withdrawn,
@@ -333,6 +348,7 @@ impl<'a> Impediments<'a> {
             BeingRemoved => shard.registry.is_leaving(shard.config.me),
             Drained => view.is_drained,
             Learner => !shard.may_vote(),
+            NotExecutor => self.sole_executor().is_some_and(|it| it != shard.config.me),
             ShuttingDown => shard.is_leaving,
             Excluded => shard.exclusion.is_some(),
             OnHold => view.is_on_hold,
@@ -399,6 +415,11 @@ impl<'a> Impediments<'a> {
                 && !shard.registry.is_leaving(voter)
                 && shard.peers.get(voter).is_some_and(|peer| !peer.is_leaving())
         })
+    }
+
+    /// The only process that may lead, if the host has declared that there is one.
+    pub fn sole_executor(&self) -> Option<ProcessId> {
+        self.view.shard.config.designated.filter(|_| self.host.database().has_sole_executor())
     }
 
     fn is_sealed(&self) -> bool {
@@ -583,10 +604,14 @@ impl<'a> Impediments<'a> {
         self.first(|it| it.transfer == Transfer::Refused).is_some()
     }
 
-    /// Why the host of this Raft leader does not execute, if it has a watermark.
+    /// Why the host of this Raft leader does not execute, unless it is merely catching up.
     pub fn obstacle(&self) -> Option<&'static str> {
         self.unannounced_ms()?;
+        if self.has(Impediment::AheadOfLog) && !self.host.has_snapshots() {
+            return Some(NEEDS_RESTART);
+        }
         let known = self.first(|it| it.obstacle.is_some()).and_then(|it| it.obstacle);
-        known.or(TABLE[Impediment::AwaitsTakeover as usize].1.obstacle)
+        let takeover = TABLE[Impediment::AwaitsTakeover as usize].1.obstacle;
+        known.or(takeover.filter(|_| self.host.uses_watermark()))
     }
 }

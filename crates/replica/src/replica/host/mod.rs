@@ -5,8 +5,9 @@
 //! whether the host may execute. Two rules always hold:
 //!
 //! - The watermark of a tenure is published only after its start callback has returned.
-//! - The host is not started or resumed while a callback needs a still database, and a host with a
-//!   watermark is not started after one of its logs was lost or refused, unless it has undone that.
+//! - The host is not started or resumed while a callback needs a still database. A host that
+//!   executes first does not lead after one of its logs was lost or dropped, until it has undone
+//!   that or its database has been replaced. With a watermark, any refusal has that effect.
 //!
 //! - `coordinator.rs`: [`Host`], which owns the components below. Read this first
 //! - `impediments.rs`: every reason not to lead, with a table of its effects

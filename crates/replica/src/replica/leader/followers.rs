@@ -16,7 +16,7 @@ use crate::replica::timing::link_monitor;
 use crate::types::assessment::{Assessment, Health, Replication, Shortfall, VoterFacts};
 use crate::types::disk::DiskState;
 use crate::types::message::LinkReport;
-use crate::types::snapshot::{Advert, DatabaseState, SaveAbility};
+use crate::types::snapshot::{Advert, DatabaseState, OnStepDown, SaveAbility};
 
 use super::links;
 use super::role::Leading;
@@ -197,11 +197,13 @@ impl Followers<'_> {
     fn was_gone(&self, member: &Member, peer: &Peer) -> bool {
         let (view, led_ms) = (&self.view, self.leading.led_ms(self.view.now));
         let is_silent_for = |ms| !peer.was_heard_as(member, view.now, ms);
-        // The database of a vanished leader that executes first needs an undo or a reload anyway,
-        // and a snapshot can replace any other.
+        // The database of a vanished leader that has declared how it steps down needs an undo or a
+        // reload anyway, and a snapshot can replace any other.
+        let is_declared =
+            self.database.executes_first() && self.database.policy() != OnStepDown::Unknown;
         let is_predecessor = self.predecessor == Some(member.process);
         let has_vanished = is_predecessor
-            && (self.database.executes_first() || self.database.has_snapshots())
+            && (is_declared || self.database.has_snapshots())
             && is_silent_for(led_ms + view.election_ms / 2);
         // A failover is outage enough, and the former leader may have given the member up already.
         let limit_ms = || match !is_predecessor && self.is_predecessor_silent() {
@@ -351,7 +353,8 @@ impl Followers<'_> {
         let staying = facts.iter().filter(|it| !it.is_shutting_down);
         let reports: Vec<_> = staying.map(|it| (it.process, self.links_of(it.process))).collect();
         let (missing_links, leader) = (links::missing(&reports), Some(view.config.me));
-        Assessment { missing_links, leader, ..Assessment::new(facts, quorum) }
+        let sole_executor = self.impediments.sole_executor();
+        Assessment { missing_links, leader, sole_executor, ..Assessment::new(facts, quorum) }
     }
 
     fn links_of(&self, process: ProcessId) -> Option<&LinkReport> {

@@ -12,6 +12,7 @@ use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
 use crate::replica::membership::host_format;
 use crate::replica::milestone::Milestone;
+use crate::replica::node::Node;
 use crate::replica::notifier::HostReport;
 use crate::replica::output::{Event, Severity};
 use crate::replica::phase::Phase;
@@ -212,6 +213,7 @@ impl Replica {
     /// Tells the host of changes of leadership, and opens or closes the gate for its logs.
     pub(super) fn update_gate(&mut self) {
         self.check_host_files();
+        self.check_sole_executor();
         self.observe_role();
         if matches!(self.phase, Phase::Stopped) {
             return;
@@ -229,6 +231,31 @@ impl Replica {
         let is_shutting_down = self.incarnation.is_shutting_down;
         if let Some(is_throttled) = self.host.throttle(&self.dispatcher, is_shutting_down) {
             self.outbox.throttle(is_throttled);
+        }
+    }
+
+    /// A sole executor builds its database from nothing, so it cannot continue an existing history.
+    /// It may never be given that history, because no other process leads.
+    fn check_sole_executor(&mut self) {
+        let database = self.host.database();
+        if !database.has_sole_executor()
+            || self.config.designated != Some(self.config.me)
+            || matches!(self.phase, Phase::Stopped)
+        {
+            return;
+        }
+        let own_end = self.node().map(Node::log_end).unwrap_or_default();
+        let standings = || self.peers.connected().filter_map(|(_, peer)| peer.standing.as_ref());
+        let is_behind = !database.has_led()
+            && self.node().and_then(Node::leader).is_none()
+            && standings().any(|its| its.member.is_some() && !its.leaving && its.log_end > own_end);
+        if is_behind || self.dispatcher.streams().has_foreign_data() {
+            self.stop(
+                "the shard has the logs of an earlier run, and this program always starts with an \
+                 empty database; stop all processes of the shard, move their data directories \
+                 away if they have any, and start them again"
+                    .to_owned(),
+            );
         }
     }
 
@@ -344,11 +371,12 @@ impl Replica {
     // The operator.
 
     /// Called on each tick of a leader.
-    pub(super) fn explain_watermark(&mut self) {
+    pub(super) fn explain_host(&mut self) {
         let led_ms = self.leading.as_ref().map_or(0, |leading| leading.led_ms(self.now()));
         // After an undo, and in each cluster epoch, the host is announced again in the same term.
         let waited_ms = || self.impediments().unannounced_ms().unwrap_or(led_ms);
-        if !self.host.uses_watermark() || waited_ms() < WARN_AFTER_MS {
+        let is_watched = self.host.uses_watermark() || self.host.database().must_not_execute();
+        if !is_watched || waited_ms() < WARN_AFTER_MS {
             return;
         }
         let status = self.watermark();

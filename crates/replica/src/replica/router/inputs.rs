@@ -134,7 +134,7 @@ impl Replica {
         if self.leads() {
             self.tick_admission();
             self.report_absent_members();
-            self.explain_watermark();
+            self.explain_host();
             self.tick_transfer();
         } else if self.host.is_suspended() {
             self.transfer.await_leader(self.now(), self.election_timeout.ms());

@@ -128,6 +128,9 @@ impl Replica {
     // Elections.
 
     pub(super) fn preferred(&self) -> Option<ProcessId> {
+        if self.host.database().has_sole_executor() {
+            return self.config.designated;
+        }
         if self.cluster_epoch().is_some() {
             return self.relocation.pending().map(|it| it.to).or_else(|| self.gathering_target());
         }

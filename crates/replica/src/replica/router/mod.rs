@@ -306,6 +306,7 @@ impl Replica {
             own_shortfall: self.own_shortfall(),
             leader_accepts_logs: self.leader_accepts_logs(),
             is_announced: self.host.is_announced(),
+            obstacle: self.impediments().obstacle(),
             is_drained: self.drain.is_drained(),
             avoided: self.avoided(),
             level: self.level(),

@@ -31,6 +31,14 @@ pub fn may_have_lost_majority(view: &View) -> bool {
     view.quorum_lost_ms >= RESTART_MS
 }
 
+/// The sole executor, if it is another process and the cause of this wait.
+pub fn awaited_executor(view: &View, what: WaitsFor) -> Option<ProcessId> {
+    let executor = view.impediments.sole_executor().filter(|&it| it != view.shard.config.me)?;
+    let is_cause =
+        what == WaitsFor::Election || what == WaitsFor::Majority && !is_here(view, executor);
+    is_cause.then_some(executor)
+}
+
 /// How long a wait may last before it is logged. `None` if other messages cover it.
 pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
     let timing = &view.shard.config.timing;
@@ -291,6 +299,10 @@ fn explain_blank(view: &View, node: &Node) -> String {
 fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> String {
     let bound = view.shard.config.limits.log_memory_bytes;
     match what {
+        _ if let Some(executor) = awaited_executor(view, what) => format!(
+            "no leader: only {executor} can execute for this program; start or resume it. If it \
+             has ended, stop all processes of the shard and start them again"
+        ),
         WaitsFor::Restart => format!(
             "this process was restored, and does not lead because {} belongs to a live shard or \
              to another restore. To use this backup, stop the processes of that shard and start \

@@ -51,8 +51,7 @@ mod tests {
                 is_drained: false,
             };
             let voters = vec![voter(ProcessId(0), Some(Behind)), voter(ME, shortfall)];
-            let assessment =
-                Assessment { voters, quorum: 2, missing_links: Vec::new(), leader: Some(ME) };
+            let assessment = Assessment { voters, leader: Some(ME), ..Assessment::new([], 2) };
             own_shortfall(ME, Evidence::Leader { assessment, is_replaying })
         };
         assert_eq!(of_leader(None, false), None);

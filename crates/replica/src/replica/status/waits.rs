@@ -8,7 +8,9 @@ use crate::replica::output::{Severity, WaitsFor};
 use crate::replica::phase::Phase;
 use crate::types::rate_limiter::Reminders;
 
-use super::explanations::{explain, explain_contradiction, may_have_lost_majority, patience_ms};
+use super::explanations::{
+    awaited_executor, explain, explain_contradiction, may_have_lost_majority, patience_ms,
+};
 use super::view::View;
 
 pub fn waits_for(view: &View) -> WaitsFor {
@@ -44,7 +46,8 @@ pub fn advice(view: &View) -> Option<String> {
     let what = waits_for(view);
     let is_outside =
         view.phase.bootstrap().is_some() || matches!(what, WaitsFor::Restart | WaitsFor::Shutdown);
-    let is_stranded = what == WaitsFor::Majority && may_have_lost_majority(view);
+    let is_stranded = what == WaitsFor::Majority && may_have_lost_majority(view)
+        || awaited_executor(view, what).is_some();
     explain_contradiction(view)
         .or_else(|| (is_outside || is_stranded).then(|| explain(view, what, 0)))
 }

@@ -111,12 +111,7 @@ mod tests {
                 is_drained: grants.covers(process),
             };
             let (all, quorum) = ((0..voters).map(ProcessId), usize::from(voters / 2 + 1));
-            Assessment {
-                voters: all.map(voter).collect(),
-                quorum,
-                missing_links: Vec::new(),
-                leader: None,
-            }
+            Assessment { voters: all.map(voter).collect(), ..Assessment::new([], quorum) }
         };
         grants.keep(requests);
         while let Some(request) = grants.due(requests, || assess(grants)) {

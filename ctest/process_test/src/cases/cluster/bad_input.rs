@@ -17,7 +17,9 @@ cases! {
 }
 
 fn bad_input() {
-    let cluster = Cluster::start(Shape::default());
+    // Any other host would have to step down after the first dropped log.
+    let settings = "on_step_down: saves_as_leader".to_owned();
+    let cluster = Cluster::start(Shape { settings, ..Shape::default() });
     cluster[0].expect("bad_submits", "-1");
     cluster[0].expect(&cluster.setup_command(0), "refused");
     assert_ne!(cluster[0].ask("setup2 0 0"), "0", "a second setup2 succeeded");

@@ -8,6 +8,8 @@ mod delivery;
 mod failover;
 mod faults;
 mod lifecycle;
+mod lost_logs;
+mod sole_executor;
 
 type Case = (&'static str, fn());
 
@@ -24,6 +26,8 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         failover::CASES,
         faults::CASES,
         lifecycle::CASES,
+        lost_logs::CASES,
+        sole_executor::CASES,
     ]
     .into_iter()
     .flatten()

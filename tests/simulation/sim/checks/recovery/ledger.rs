@@ -9,8 +9,9 @@ use crate::sim::checks::completeness::{has_complete_database, may_be_witness};
 use crate::sim::checks::excuses::{has_cause_for_reports, promise_of};
 use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::settling::Phase;
-use crate::sim::checks::{ensure, Checked};
+use crate::sim::checks::{ensure, tolerance, Checked, Violation};
 use crate::sim::coverage::Count;
+use crate::sim::host::ledger::Ledger;
 use crate::sim::operator;
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
@@ -25,6 +26,9 @@ const PROBE_MS: u64 = 5_000;
 
 pub(super) fn finish(world: &mut World) -> Checked {
     let began_us = world.now();
+    if !await_executor(world)? {
+        return Ok(());
+    }
     await_health(world)?;
     world.cx.settled(Phase::Recovery, began_us);
     compaction::check(world)?;
@@ -45,6 +49,33 @@ pub(super) fn finish(world: &mut World) -> Checked {
     let is_passed_over = preferred(world).is_some_and(|it| !it.is_announced());
     world.cx.exempt_if(is_passed_over, Exemption::UnfitPreferred);
     alarms::check(world)
+}
+
+/// Whether no voter may execute, because each lacks logs or has executed one that is missing.
+pub fn has_no_executor(world: &World) -> bool {
+    let cannot_execute = |it: &Process| {
+        it.host.ledger().is_some_and(Ledger::has_gap) || !has_complete_database(world, it)
+    };
+    let mut voters = world.voters(SHARD).into_iter().map(|it| world.process(it));
+    world.running(SHARD).any(|it| it.host.ledger().is_some_and(Ledger::has_gap))
+        && voters.all(|it| it.is_some_and(cannot_execute))
+}
+
+/// The operator restarts or adopts a database if no host may execute. Returns false if the shard
+/// allows neither.
+fn await_executor(world: &mut World) -> Result<bool, Violation> {
+    if world.poll(2 * SETTLE_MS, |it| !has_no_executor(it))? {
+        return Ok(true);
+    }
+    let advice = operator::status::problem(world, SHARD);
+    ensure(advice.starts_with("Err(Failed"), "the status is 1 if no host may execute", || advice)?;
+    let can_restart = |it: &Process| {
+        it.host.ledger().is_some_and(Ledger::has_gap) && tolerance::may_crash(world, it.id)
+    };
+    let can_adopt = world.running(SHARD).all(|it| it.host.saving_ledger().is_some())
+        && all_know(world, Level::EPOCHS);
+    let has_remedy = can_adopt || world.running(SHARD).any(can_restart);
+    Ok(!world.cx.exempt_if(!has_remedy, Exemption::NoExecutor))
 }
 
 /// The replica that the files prefer, unless a command has overridden them.
@@ -139,7 +170,6 @@ pub fn can_save(world: &World, life: &Process) -> bool {
     };
     match state(life) {
         DatabaseState::Clean => true,
-        DatabaseState::Speculative if life.seen.has_stale_log => false,
         DatabaseState::Speculative if life.is_announced() => {
             world.cx.plan.has(Feature::Pause) && !ledger.has_stepped_down_unpaused()
         }

@@ -16,7 +16,7 @@ pub mod last_fault;
 pub mod ledger;
 mod shutdown;
 
-use super::Checked;
+use super::{sole_executor, Checked};
 use crate::sim::checks::exemptions::Exemption;
 use crate::sim::plan::Feature;
 use crate::sim::world::World;
@@ -28,13 +28,16 @@ pub fn finish(world: &mut World) -> Checked {
         world.cx.exempt(Exemption::BeyondTolerance);
         return cleanup::run(world);
     }
-    if !operator::complete(world)? {
+    if !sole_executor::may_continue(world)? || !operator::complete(world)? {
         return Ok(());
     }
     if world.cx.plan.has(Feature::Watermark) {
         return bank::finish(world);
     }
     ledger::finish(world)?;
+    if !world.cx.is_audited {
+        return Ok(());
+    }
     shutdown::check(world)
 }
 

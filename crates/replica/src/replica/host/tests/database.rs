@@ -32,7 +32,7 @@ fn the_declaration_decides_the_state_of_a_former_leader() {
         let mut database = declaring(declaration, false);
         lead_and_step_down(&mut database, false);
         let stepped_down = database.state(false);
-        database.log_refused(RefusalKind::NotLeader);
+        database.log_refused(RefusalKind::NotLeader, false);
         let refused = database.state(false);
         database.log_lost();
         assert_eq!([stepped_down, refused, database.state(false)], expected, "{declaration:?}");
@@ -57,11 +57,11 @@ fn a_pause_keeps_a_database_clean_but_never_cleans_one() {
 #[test]
 fn an_undeclared_follower_that_is_told_not_leader_is_only_speculative() {
     let mut database = declaring(Unknown, false);
-    database.log_refused(RefusalKind::NotLeader);
+    database.log_refused(RefusalKind::NotLeader, false);
     assert_eq!(database.save_ability(false), SaveAbility::LastResort);
     assert!(database.may_load() && !database.is_diverged());
 
-    database.log_refused(RefusalKind::Dropped);
+    database.log_refused(RefusalKind::Dropped, false);
     assert_eq!(database.save_ability(false), SaveAbility::Unable);
 }
 
@@ -69,9 +69,37 @@ fn an_undeclared_follower_that_is_told_not_leader_is_only_speculative() {
 fn a_host_without_snapshots_diverges_only_by_a_dropped_or_lost_log() {
     let mut database = Database::default();
     lead_and_step_down(&mut database, false);
-    database.log_refused(RefusalKind::Error);
+    database.log_refused(RefusalKind::Error, false);
     assert_eq!(database.state(false), Speculative);
 
-    database.log_refused(RefusalKind::Dropped);
+    database.log_refused(RefusalKind::Dropped, false);
     assert_eq!((database.state(false), database.is_diverged()), (Diverged, true));
+}
+
+#[test]
+fn only_a_host_that_would_continue_after_a_gap_must_not_execute() {
+    type Event = fn(&mut Database);
+    let events: [(Event, bool); 5] = [
+        (|it| _ = it.log_refused(RefusalKind::Error, true), false),
+        (|it| _ = it.log_refused(RefusalKind::Dropped, false), false),
+        (|it| _ = it.log_refused(RefusalKind::Dropped, true), true),
+        (
+            |it| {
+                lead_and_step_down(it, false);
+                it.log_refused(RefusalKind::Dropped, false);
+            },
+            true,
+        ),
+        (Database::log_lost, true),
+    ];
+    for declaration in [Unknown, Undo, Reload, SavesAsLeader] {
+        for (number, (event, is_gap)) in events.into_iter().enumerate() {
+            let mut database = declaring(declaration, false);
+            event(&mut database);
+            let expected = is_gap && declaration != SavesAsLeader;
+            assert_eq!(database.must_not_execute(), expected, "{declaration:?}, event {number}");
+            database.loaded(Provenance::Candidate);
+            assert!(!database.must_not_execute());
+        }
+    }
 }
