@@ -1,7 +1,8 @@
 // A replica of dbtest on the stand-in for Mako (see mako.hh): dbtest FILE PROCESS [SHARDS THREADS]
 //
 // In a cluster, Mako's file is mako.txt. With TIMED, it makes the call that `prepare-mako` inserts,
-// and otherwise that of the releases up to 0.6.0.
+// and otherwise that of the releases up to 0.6.0. With REPLICATION_ONLY, it makes neither.
+#include "own_startup.h"
 #include "workload.h"
 
 // The edit in dbtest.cc relies on this, in every release.
@@ -20,12 +21,12 @@ int main(int argc, char** argv) {
     settings.setNshards(std::stoul(argv[3]));
     settings.setNthreads(std::stoul(argv[4]));
   }
-  if (std::getenv("TIMED") == nullptr) return mako_raft::run_dbtest();
-  if (const auto status = mako_raft::run_dbtest(mako_raft::kTimed)) return *status;
-
-  // Mako's own code sets the library up again, and handles no signal.
-  mako_raft::detail::read_shard_files({argv[2], {argv[1]}});
+  if (std::getenv("REPLICATION_ONLY") == nullptr) {
+    if (std::getenv("TIMED") == nullptr) return mako_raft::run_dbtest();
+    if (const auto status = mako_raft::run_dbtest(mako_raft::kTimed)) return *status;
+  }
+  // Mako's own code handles no signal.
   CHECK(signal(SIGTERM, SIG_DFL) == SIG_DFL);
-  std::puts(("Mako runs for " + std::to_string(settings.getRuntime()) + " s").c_str());
-  return shutdown_paxos();
+  stand_in::run_with_own_startup(argv[1], argv[2]);
+  return 0;
 }

@@ -18,9 +18,13 @@ printf '#include "src/deptran/s_main.h" // one; two\nint main() { return call();
 echo 'int call(); int main() { return call(); }' >src/deptran/server.cc
 printf '#include "../src/deptran/classes.h"\nint call(); int main() { return own_class() + call(); }\n' >examples/classes.cc
 echo 'int get_epoch() { return 2; }' >examples/mock.cc
+printf 'void setup();\nvoid init_env() {\n  setup();\n}\n' >src/mako/mako.hh
+# The edit of the startup must link with either setting, and agree with the library's header.
+printf '#include "../src/mako/mako.hh"\n#ifdef MAKO_USE_RAFT\n#include <mako_raft.h>\n#endif\nvoid setup() {}\nint main() { init_env(); }\n' >examples/startup.cc
 cat >>CMakeLists.txt <<'END'
 add_apps(uses_classes caller.cc examples/classes.cc)
 add_apps(has_mock main.cc caller.cc examples/mock.cc)
+add_apps(own_startup examples/startup.cc)
 add_apps(never_committed examples/missing.cc)
 END
 # As in a tree that has only Paxos.

@@ -558,7 +558,7 @@ pub struct PrepareMako {
     /// The root of Mako's source tree
     #[arg(value_name = "DIR")]
     pub directory: PathBuf,
-    /// Only links the library, and takes back any edits for failover that this command has made
+    /// Only links the library and edits Mako's startup, and takes back any edits for failover that this command has made
     #[arg(long, conflicts_with = "undo")]
     replication_only: bool,
     /// Takes back all edits that this command has made, and keeps your later changes

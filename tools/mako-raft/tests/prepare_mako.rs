@@ -21,6 +21,8 @@ fn the_options_select_what_happens_to_the_tree() {
     };
     expect("--undo", 1, "not the root of Mako's source tree", false);
     fs::create_dir_all(tree.path().join("src/mako")).unwrap();
+    expect("--replication-only", 1, "mako.hh: cannot read it", false);
+    fs::write(tree.path().join("src/mako/mako.hh"), "void init_env() {\n  setup();\n}\n").unwrap();
     expect("", 1, "kvthread.cc: cannot read it", false);
     expect("--dry-run", 1, "kvthread.cc: cannot read it", false);
     expect("--replication-only --dry-run", 0, "+  find_package(MakoRaft", false);

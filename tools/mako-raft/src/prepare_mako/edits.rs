@@ -1,4 +1,4 @@
-//! The edits of Mako's sources. `README.md` gives the reason for each.
+//! The edits of Mako's sources for failover. `README.md` gives the reason for each.
 //!
 //! A fingerprint is that of the edited function or class. To support another version, review that
 //! code, make its edits by hand, and add the fingerprint that the command then reports.

@@ -1,7 +1,7 @@
 //! `mako-raft prepare-mako`: edits Mako's source tree for this library.
 //!
-//! Read `plan.rs` first. `edits.rs` lists the edits of C++, `place.rs` makes them, and
-//! `build_file.rs` makes those of the build. `requirements.rs` checks the rest of the tree.
+//! Read `plan.rs` first. `edits.rs` and `startup.rs` list the edits of C++, `place.rs` makes them,
+//! and `build_file.rs` makes those of the build. `requirements.rs` checks the rest of the tree.
 
 mod applications;
 mod build_file;
@@ -12,6 +12,7 @@ mod place;
 mod plan;
 mod record;
 mod requirements;
+mod startup;
 #[cfg(test)]
 mod tests;
 mod text;

@@ -9,7 +9,7 @@ use super::place::Place;
 use super::record::{self, Record, Versions};
 use super::tokens::tokenize;
 use super::tree::{Change, Tree};
-use super::{build_file, requirements, text, undo, Mode};
+use super::{build_file, requirements, startup, text, undo, Mode};
 
 pub struct Plan {
     changes: Vec<Change>,
@@ -22,7 +22,7 @@ impl Plan {
     /// The error names everything that does not fit.
     pub fn new(tree: &Tree, sources: Sources, mode: Mode) -> Result<Self, Vec<String>> {
         let old_record = read_record(tree).map_err(|it| vec![format!("{}: {it}", record::PATH)])?;
-        let mut files = vec![(build_file::PATH, &[][..])];
+        let mut files = vec![(build_file::PATH, &[][..]), (startup::PATH, &[])];
         files.extend(sources);
         // Another release may have edited files that this one does not know.
         for path in old_record.keys() {
@@ -63,7 +63,12 @@ impl Plan {
         mode: Mode,
     ) -> Result<(), Vec<String>> {
         let mut entries = self.old_record.get(path).cloned().unwrap_or_default();
-        let is_needed = mode == Mode::Failover || path == build_file::PATH || !entries.is_empty();
+        let is_edited = match mode {
+            Mode::Failover => true,
+            Mode::ReplicationOnly => path == startup::PATH,
+            Mode::Undo => false,
+        };
+        let is_needed = is_edited || path == build_file::PATH || !entries.is_empty();
         let current = match tree.read(path) {
             Ok(current) => current,
             Err(_) if !is_needed => return Ok(()),
@@ -95,6 +100,10 @@ impl Plan {
                 start
             }
             _ if path == build_file::PATH => build_file::prepare(&start, mode, &source_at)?,
+            _ if path == startup::PATH => {
+                let places = startup::places(&start);
+                prepare_source(start, &places)?
+            }
             Mode::Failover => prepare_source(start, places)?,
             // These edits by hand need their guards in either mode.
             Mode::ReplicationOnly

@@ -4,7 +4,7 @@
 
 use super::tokens::tokenize;
 use super::tree::Tree;
-use super::Mode;
+use super::{startup, Mode};
 
 /// Each file of Mako with the names that it must have, separated by spaces.
 pub const NAMES: &[(&str, &str)] = &[
@@ -52,8 +52,7 @@ pub fn misfits(tree: &Tree, mode: Mode) -> Vec<String> {
 
 fn declares_helper_twice(tree: &Tree) -> bool {
     let names_raft = |path| tree.read(path).ok().map(|text| text.contains("raft_main_helper.h"));
-    names_raft("src/mako/mako.hh") == Some(true)
-        && names_raft("src/deptran/s_main.h") == Some(false)
+    names_raft(startup::PATH) == Some(true) && names_raft("src/deptran/s_main.h") == Some(false)
 }
 
 fn lacks(tree: &Tree, path: &str, names: &str) -> Option<String> {

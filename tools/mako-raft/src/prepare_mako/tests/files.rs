@@ -70,8 +70,8 @@ fn everything_that_does_not_fit_is_named() {
 #[test]
 fn a_failed_write_changes_nothing() {
     let model = Model::unedited();
-    // The record and the build file come before the sources, so this blocks the last of those.
-    let temporary = format!("src/mako/masstree/.mako-raft-new-{}", PLACES.len() + 1);
+    // The record, the build file and `mako.hh` come first, so this blocks the last source.
+    let temporary = format!("src/mako/masstree/.mako-raft-new-{}", PLACES.len() + 2);
     fs::create_dir(model.path(&temporary)).unwrap();
     model.refuses(Failover, &["cannot write src/mako/masstree/nodeversion.hh"]);
 }
@@ -160,7 +160,7 @@ fn a_truncated_record_is_refused() {
 fn a_dry_run_prints_a_diff_and_writes_nothing() {
     let model = Model::unedited();
     let output = run_with(&PLACES, model.0.path(), Failover, true).unwrap();
-    assert_eq!(output.matches("\n+++ b/").count(), PLACES.len() + 1);
+    assert_eq!(output.matches("\n+++ b/").count(), PLACES.len() + 2);
     assert_eq!(model.contents(), Model::unedited().contents());
     assert_eq!(
         diff::unified("f", "1\n2\n3\n4\n5\n6\n7\n8", "0\n1\n2\n3\n4\n5\n6\n7\n9\n"),

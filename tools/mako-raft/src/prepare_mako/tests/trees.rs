@@ -6,7 +6,7 @@ use std::path::Path;
 use super::super::record::Versions;
 use super::super::requirements::NAMES;
 use super::super::Mode::{Failover, ReplicationOnly, Undo};
-use super::super::{cmake, record, run_with, tokens};
+use super::super::{cmake, record, run_with, startup, tokens};
 use super::{sources, with_required_names, Model, BUILD, PLACES};
 
 #[test]
@@ -51,12 +51,57 @@ fn a_tree_that_lacks_a_required_name_is_offered_replication_only() {
 #[test]
 fn a_tree_that_declares_the_helper_twice_is_refused() {
     let model = Model::unedited();
-    model.write("src/mako/mako.hh", "#include \"deptran/raft_main_helper.h\"\n");
+    let include = "#include \"deptran/raft_main_helper.h\"\n";
+    model.write(startup::PATH, &(model.read(startup::PATH) + include));
     model.write("src/deptran/s_main.h", "int setup2(int action = 0);\n");
     model.refuses(Failover, &["s_main.h"]);
     model.refuses(ReplicationOnly, &["s_main.h"]);
     model.write("src/deptran/s_main.h", "#include \"raft_main_helper.h\"\n");
     model.round_trip(Failover, BUILD);
+}
+
+#[test]
+fn the_startup_gets_the_election_codes_that_its_callback_needs() {
+    for mode in [Failover, ReplicationOnly] {
+        let model = Model::unedited();
+        assert_eq!(model.round_trip(mode, startup::PATH), sources('-')[startup::PATH]);
+
+        // The guards of the edit itself are outside the callback, and must not count.
+        model.replace(startup::PATH, " && !defined(MAKO_USE_RAFT)", "");
+        let file = model.round_trip(mode, startup::PATH);
+        assert!(file.contains(r#"executor("{first: null, gained: null, lost: null}");"#), "{file}");
+
+        model.run(mode);
+        model.replace(startup::PATH, "#if A", "#if A && !defined(MAKO_USE_RAFT)");
+        model.run(mode);
+        assert_eq!(model.read(startup::PATH), sources('-')[startup::PATH]);
+        model.run(Undo);
+        assert_eq!(model.contents(), Model::unedited().contents());
+    }
+}
+
+#[test]
+fn a_tree_whose_startup_cannot_be_edited_is_refused_in_both_modes() {
+    let model = Model::unedited();
+    model.replace(startup::PATH, "setup(1)", "renamed(1)");
+    for mode in [Failover, ReplicationOnly] {
+        model.refuses(mode, &["mako.hh: line 6: `init_env` has no single place"]);
+    }
+}
+
+/// Release 0.7.0 made all the other edits.
+#[test]
+fn a_tree_without_the_edit_of_the_startup_gains_only_that() {
+    for mode in [Failover, ReplicationOnly] {
+        let model = Model::unedited();
+        model.run(mode);
+        let expected = model.contents();
+        let mut files = record::parse(&model.read(record::PATH)).unwrap();
+        model.write(startup::PATH, &files.remove(startup::PATH).unwrap()[0].original);
+        model.write(record::PATH, &record::format(&files).unwrap());
+        assert_eq!(model.run(mode).matches("Changed ").count(), 1);
+        assert_eq!(model.contents(), expected);
+    }
 }
 
 fn text_below(path: &Path) -> String {
@@ -117,10 +162,8 @@ fn a_tree_of_32ddbe0b_can_be_prepared_again_and_undone() {
             let output = model.run(Failover);
             let changed: Vec<_> =
                 output.lines().filter_map(|it| it.strip_prefix("Changed ")).collect();
-            assert_eq!(
-                changed,
-                ["src/mako/benchmarks/dbtest.cc", "src/mako/lib/shardClient.cc", NODE_VERSIONS]
-            );
+            let [dbtest, client] = ["src/mako/benchmarks/dbtest.cc", "src/mako/lib/shardClient.cc"];
+            assert_eq!(changed, [startup::PATH, dbtest, client, NODE_VERSIONS]);
             for path in changed {
                 assert_eq!(model.read(path), sources('-')[path]);
             }

@@ -26,7 +26,7 @@ cases! {
 pub(super) const EXECUTES: &str = "executes";
 /// `dbtest` with the edits of the manual, and with those of version 0.3.0.
 pub(super) const WIDE: &str = "mako_dbtest";
-const NARROW: &str = "mako_dbtest_narrow";
+pub(super) const NARROW: &str = "mako_dbtest_narrow";
 
 fn a_worker_executes_on_a_stand_in() {
     run_worker_tests(&[]);

@@ -2,6 +2,7 @@
 //!
 //! - `failover.rs`: `dbtest` and the example bank. Start here
 //! - `timed_runs.rs`: `dbtest` as Mako's scripts run it
+//! - `own_startup.rs`: a program that uses Mako's own startup instead of a `Database`
 //! - `settings.rs`: a missing data directory, and a cluster file that does not fit the data
 //! - `peers/`: replicas that take commands, and the calls of earlier versions, for the other tests
 //! - `purging.rs`, `tables.rs`, `calls.rs`: deleted rows, the order of tables, and other shards
@@ -15,6 +16,7 @@ use crate::terminals::Terminals;
 
 mod calls;
 mod failover;
+mod own_startup;
 mod peers;
 mod purging;
 mod settings;
@@ -25,6 +27,7 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
     [
         failover::CASES,
         timed_runs::CASES,
+        own_startup::CASES,
         settings::CASES,
         purging::CASES,
         tables::CASES,
