@@ -6,6 +6,8 @@
 //!
 //! Members on other machines need `Builder::tls`, or `MAKO_RAFT_TLS_MODE=off` on a trusted network.
 //!
+//! After the very first start, type `init` on one of them, which creates the shard.
+//!
 //! Then type commands: `set KEY VALUE` or `append KEY TEXT` on the leader, and `get KEY`, `snapshot`,
 //! `lead NAME` or `status` on any replica. A write that fails prints a `request` command, which can
 //! be repeated safely on any later leader. The end of the input shuts the replica down.
@@ -25,7 +27,7 @@ use mako_raft::{Host, Log, Shard};
 const TIMEOUT: Duration = Duration::from_secs(10);
 const USAGE: &str = "usage: kv NAME DATA_DIRECTORY NAME=HOST:PORT...";
 const COMMANDS: &str =
-    "the commands are: set KEY VALUE, append KEY TEXT, get KEY, snapshot, lead NAME, status";
+    "the commands are: init, set KEY VALUE, append KEY TEXT, get KEY, snapshot, lead NAME, status";
 
 #[derive(Default)]
 struct State {
@@ -166,6 +168,10 @@ impl Server {
             (verb @ ("set" | "append"), pair) if pair.contains(' ') => {
                 self.sequence.set(self.sequence.get() + 1);
                 self.write(&format!("{:x} {} {verb} {pair}", self.client, self.sequence.get()))
+            }
+            ("init", "") => {
+                self.shard.init(TIMEOUT)?;
+                Ok("created the shard".to_owned())
             }
             ("request", request) => self.write(request),
             ("get", key) => {

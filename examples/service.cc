@@ -3,6 +3,7 @@
 //
 //   c++ -std=c++17 -o mako-raft-service service.cc $(pkg-config --cflags --libs mako-raft)
 //   MAKO_RAFT_DATA_DIR=data/p1 ./mako-raft-service shard.yml p1 8080
+//   mako-raft init -f shard.yml                   once, when all replicas of a new shard run
 //
 //   curl -X PUT -d blue localhost:8080/colour     on the leader
 //   curl localhost:8080/colour                    on any replica

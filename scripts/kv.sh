@@ -96,13 +96,26 @@ ask() {
   timeout --foreground 10 redis-cli -p $((port + $1)) "${@:2}" 2>/dev/null
 }
 
-# find_leader INDEX...: sets `leader` if these replicas have their ports, and agree that one of them leads.
-find_leader() {
+# have_ports INDEX...
+have_ports() {
   local i
   for i; do
     is_running "$i" || fail "replica ${names[i]} has stopped: $(tail -n 3 "$data/${names[i]}.log")"
     grep -q 'clients connect to' "$data/${names[i]}.log" || return 1
   done
+}
+
+create_shard() {
+  local output
+  until have_ports 0 1 2; do sleep 0.02; done
+  output=$("$data/mako-raft" init -f "$data/shard.yml" --if-not-exists 2>&1) || fail "$output"
+  rm "$data/needs-init"
+}
+
+# find_leader INDEX...: sets `leader` if these replicas have their ports, and agree that one of them leads.
+find_leader() {
+  local i
+  have_ports "$@" || return 1
   for leader; do
     [[ $(ask "$leader" info) == *role:master* ]] || continue
     for i; do
@@ -127,6 +140,8 @@ start() {
   [ -n "$server" ] || build_server
   command -v redis-cli >/dev/null || need_tools redis-cli=redis-tools
   mkdir -p "$data"
+  # Only a shard that this script has laid out is created. Replicas that have lost their directories wait.
+  [ -e "$data/shard.yml" ] || touch "$data/needs-init"
   [ -e "$data/shard.yml" ] || cat >"$data/shard.yml" <<END
 site:
   server: [["a:$((port + 3))", "b:$((port + 4))", "c:$((port + 5))"]]
@@ -143,6 +158,7 @@ END
   for i in 0 1 2; do
     is_running "$i" || start_replica "$i"
   done
+  [ ! -e "$data/needs-init" ] || create_shard
   await_leader 0 1 2
   trap - EXIT
   cat <<END

@@ -55,6 +55,7 @@ def test_a_follower_does_not_redirect_to_itself(new_shard):
     for replica in shard.replicas:
         replica.command += ["--announce", "127.0.0.1:6379"]
         replica.start()
+    shard.command("init")
     follower = shard.followers()[0]
     assert "--announce" in follower.call("GET", "a").text
     assert "--announce" in follower.log.read_text()

@@ -71,6 +71,7 @@ def test_a_failed_start_script_leaves_no_replica(script, port):
     with socket.create_server(("127.0.0.1", port + 2)):
         assert "Address already in use" in script("start", status=1)
     assert are_free(port)
+    assert "Three replicas are running" in script("start")
 
 
 def test_the_benchmark_beside_etcd_counts_its_writes(directory, program, monkeypatch):

@@ -61,8 +61,9 @@ static void start(size_t member_count, mako_raft_pair setting) {
              getpid() & 255, 7001 + at);
   }
   const mako_raft_pair members[] = {{"a", addresses[0]}, {"b", addresses[1]}};
-  const mako_raft_pair settings[] = {setting, {"drain_ms", "0"}, {"durability", "memory"}};
-  const size_t setting_count = strcmp(setting.name, "data_dir") == 0 ? 2 : 3;
+  const mako_raft_pair settings[] = {
+      setting, {"drain_ms", "0"}, {"bootstrap", "auto"}, {"durability", "memory"}};
+  const size_t setting_count = strcmp(setting.name, "data_dir") == 0 ? 3 : 4;
   const mako_raft_extended_host host = {
       .base = {.size = sizeof host, .context = &destroyed, .destructor = post},
       .try_apply = try_apply,

@@ -151,6 +151,7 @@ int main(int argc, char **argv) {
   a_mistyped_name_does_not_block();
 
   mako_raft_shard *a = launch_in_code("a");
+  CHECK(mako_raft_shard_init(a, TIMEOUT_MS) == MAKO_RAFT_OK);
   while (!mako_raft_shard_is_leader(a)) pause_before_retry();
   mako_raft_receipt *receipt = NULL;
   CHECK(mako_raft_shard_submit(a, 0, "log", 3, &receipt) == MAKO_RAFT_OK);

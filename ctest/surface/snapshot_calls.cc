@@ -315,7 +315,8 @@ int main() try {
   std::ofstream(file) << "site: {server: [[\"s0:21600\"]]}\nprocess: {s0: localhost}\n"
                       << "host: {localhost: 127." << 16 + (getpid() >> 8) % 200 << "."
                       << (getpid() & 255) << ".6}\n"
-                      << "raft: {log_disk_bytes: 1MiB, durability: os, data_dir: " << data << "}\n";
+                      << "raft: {bootstrap: auto, log_disk_bytes: 1MiB, durability: os, data_dir: "
+                      << data << "}\n";
   arguments_are_checked_and_contexts_destroyed(file);
   a_paused_leader_saves(file, data + "/group-0/segment-0000000001.log");
   each_load_allocates_one_string_and_replaces_the_queue(file);

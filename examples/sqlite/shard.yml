@@ -5,4 +5,3 @@ process: {s1: a, s2: b, s3: c}
 host: {a: 127.0.0.1, b: 127.0.0.1, c: 127.0.0.1}
 raft:
   shard_name: sqlite-example
-  bootstrap: manual

@@ -67,6 +67,12 @@ class Shard {
   Shard& operator=(const Shard&) = delete;
   ~Shard() { mako_raft_shard_free(handle_); }
 
+  // Creates a new, empty shard once all voters are running, and waits until it has a leader. A
+  // shard with data directories needs this or `mako-raft init` once. Do not call it at every start.
+  void init(std::chrono::milliseconds timeout) const {
+    detail::throw_unless_ok(mako_raft_shard_init(handle_, timeout.count()));
+  }
+
   // Waits for at most raft.submit_wait_ms if the queue is full.
   Pending submit(uint32_t partition, std::string_view log) const {
     return begin(mako_raft_shard_submit, partition, log.data(), log.size());

@@ -124,10 +124,11 @@ impl Shard {
         Ok((Self { instance: Arc::new(launch), links, state }, unstarted))
     }
 
-    /// Creates a new, empty shard, and waits until it has a leader. With `raft.bootstrap: manual`,
-    /// call it once, on one voter, while a majority of the voters is running.
+    /// Creates a new, empty shard, and waits until it has a leader. A shard with data directories
+    /// needs this once, on one voter. It waits until all voters are running.
     ///
-    /// Do not call it at every start: if the existing shard cannot be reached, it creates a second.
+    /// Do not call it at every start: if all voters have started without their data, it creates an
+    /// empty shard.
     ///
     /// # Errors
     /// [`Error::Refused`] if the shard exists, and [`Error::Unfinished`] after `timeout`.

@@ -70,7 +70,8 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
             lineages: order.lineages.clone(),
         }),
         start: StartConfig {
-            bootstrap: settings.bootstrap,
+            bootstrap: settings.bootstrap_mode(),
+            init_arguments: crate::config::description::command_arguments(configuration),
             proposes_table: settings.moved_from.is_some(),
             prefers_designated: settings.preferred_leader == PreferredLeader::Designated,
             avoids_shards_on_disk: configuration.lacks_storage_choice(),

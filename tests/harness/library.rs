@@ -52,8 +52,10 @@ impl Shard {
         let rows = sites().zip(PORT..).map(|(site, port)| format!("    - [\"{site}:{port}\"]\n"));
         let processes = sites().map(|site| format!("  {site}: localhost\n"));
         let (rows, processes): (String, String) = (rows.collect(), processes.collect());
+        // These tests have no command with which to create a shard on disk.
+        let auto = if raft.contains("data_dir") { "bootstrap: auto, " } else { "" };
         let text = format!(
-            "site:\n  server:\n{rows}process:\n{processes}host:\n  localhost: {host}\nmode: {{ab: raft}}\nraft: {{{raft}}}\n"
+            "site:\n  server:\n{rows}process:\n{processes}host:\n  localhost: {host}\nmode: {{ab: raft}}\nraft: {{{auto}{raft}}}\n"
         );
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("shard.yml");

@@ -40,16 +40,16 @@ impl Layout {
         self.path(&format!("{name}.sock"))
     }
 
-    /// One of `members`, with the default settings.
+    /// One of `members`. It needs no `init` even on disk, and has the default settings otherwise.
     pub fn one_of(&self, name: &str, members: &[&str]) -> Builder {
-        let mut builder = Builder::new(name);
+        let mut builder = Builder::new(name).set("bootstrap", "auto");
         for (number, member) in members.iter().enumerate() {
             builder = builder.member(member, &self.address(number));
         }
         builder
     }
 
-    /// The only member, `a`, with the default settings.
+    /// The only member, `a`.
     pub fn alone(&self) -> Builder {
         self.one_of("a", &["a"])
     }

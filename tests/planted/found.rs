@@ -52,7 +52,7 @@ finds! {
     a_log_proposed_again_in_a_new_term_is_found: ProposeAgainInNewTerm, Memory, 4..104;
     a_suspension_taken_for_a_loss_is_found: SuspensionIsLoss, Memory, 0..20;
     a_loss_that_is_not_told_is_found: LossIsNotTold, Memory, 0..20;
-    a_shard_formed_by_a_minority_is_found: FormByMinority, Memory, 3..50;
+    a_shard_formed_without_a_voter_is_found: FormWithSome, Memory, 0..50;
     bytes_released_twice_are_found: ReleaseTwice, Memory, 0..200, "long-logs,small-buffers,isolate,burst", "watermark,cluster";
     a_campaign_before_the_members_are_known_is_found: CampaignBeforeMembers, Rescue, 29..240;
     a_lineage_that_knows_only_its_parent_is_found: KnowOnlyTheParent, Rescue, 49..149, "", "watermark";
@@ -71,7 +71,6 @@ finds! {
     an_ignored_refusal_is_found: IgnoreRefusal, Snapshots, 3..50;
     a_slot_delivered_twice_without_reload_is_found: ReloadUndoHost, Snapshots, 7..60;
     a_late_pause_without_a_resume_is_found: NoResumeIfLate, Snapshots, 5..50, "pause-callback,faulty-hosts", "";
-    a_shard_formed_by_some_while_its_numbers_change_is_found: FormWithSome, Moving, 34..220, "", "disks,watermark";
     a_member_taken_out_while_another_is_away_is_found: TakeOutTooSoon, Moving, 0..20;
     a_watermark_that_follows_the_fastest_partition_is_found: WatermarkOfFastest, Bank, 0..20;
     a_takeover_that_drops_nothing_is_found: TakeoverDropsNothing, Bank, 1..50;

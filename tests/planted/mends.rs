@@ -42,7 +42,7 @@ macro_rules! scenarios {
 
 scenarios! {
     a_full_follower_that_takes_nothing: ForgetFullFollower, "30-", "in vain";
-    who_met_a_formed_run_and_forms: HelpFormingAgain, "31-", "a generation begins once";
+    a_voter_that_agrees_despite_its_order: HelpFormingAgain, "29-", "bootstrapped the shard";
     a_drain_that_waits_for_nobody: DrainForNobody, "32-", "the drain is over";
     a_deposed_leader_that_is_believed: BelieveDeposedLeader, "33-", "says: admitting incarnation";
     a_seat_that_is_not_given_up: SeatForLife, "23-", "in vain";
@@ -50,7 +50,7 @@ scenarios! {
     submitters_let_in_when_the_leader_restarted: LetInDuringCampaign, "12-", "p1  gate queues";
     submitters_let_in_when_the_preference_changed: LetInDuringCampaign, "17-", "gate queues";
     submitters_let_in_when_another_asked_to_lead: LetInDuringCampaign, "18-", "gate queues";
-    an_order_that_does_not_wait_for_its_survivor: FormDespiteOrder, "29-", "a generation begins once";
+    an_order_that_does_not_wait_for_its_survivor: FormDespiteOrder, "29-", "bootstrapped the shard";
     a_parent_generation_that_goes_on: ParentGoesOn, "34-", "started generation 2 with this process";
     a_second_call_that_begins_another_generation: RestoreAgain, "34-", "started generation 3 with this process";
     a_survivor_that_goes_on_beside_a_member_it_never_heard_of: RestoreTheLesser, "89-", "p1  warns: started generation 2";
@@ -74,7 +74,7 @@ scenarios! {
     a_generation_that_is_told_before_it_is_written: TellBeforeWritten, "81-", "a membership is on disk before it is told";
     a_witness_that_throws_a_database_away: StartOverDatabases, "94-", "a witness that leads throws no database away";
     a_lineage_that_can_not_begin_and_is_kept: KeepVainLineage, "82-", "in vain";
-    a_lineage_that_begins_with_too_few: BeginWithFew, "84-", "a generation begins once";
+    empty_disks_that_do_not_wait_for_init: FormWithoutInit, "84-", "no lineage arises without its command";
     a_hand_over_that_outlives_its_leadership: HandOverOutlivesLeadership, "79-", "gate holds";
 }
 

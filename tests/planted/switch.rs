@@ -31,7 +31,6 @@ bugs! {
     ProposeAgainInNewTerm,
     SuspensionIsLoss,
     LossIsNotTold,
-    FormByMinority,
     ReleaseTwice,
     // A rule of log starts, witnesses or elections is broken.
     PromoteUnchecked,
@@ -116,7 +115,7 @@ bugs! {
     LeaveJointLater,
     TellBeforeWritten,
     KeepVainLineage,
-    BeginWithFew,
+    FormWithoutInit,
     RestoreTheLesser,
     FormWithSome,
     TakeOutTooSoon,

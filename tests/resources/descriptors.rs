@@ -83,6 +83,7 @@ fn what_a_host_prints_to_a_closed_standard_error_reaches_no_file() {
     alone(|data| {
         let address = |port: u16| format!("{}:{port}", own_address());
         let builder = Builder::new("a").member("a", &address(7001)).data_dir(data);
+        let builder = builder.set("bootstrap", "auto");
         let host = std::sync::Arc::new(IgnoresLogs);
         // SAFETY: nothing of this process uses it afterwards.
         drop(unsafe { OwnedFd::from_raw_fd(2) });

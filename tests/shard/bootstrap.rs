@@ -28,6 +28,7 @@ fn start(builder: &Builder) -> Replica {
 fn builder(layout: &Layout, name: &str) -> Builder {
     Builder::new(name)
         .data_dir(layout.path(name))
+        .bootstrap(BootstrapMode::Auto)
         .set("log_disk_bytes", "1MiB")
         .set("preferred_leader", "none")
 }

@@ -40,6 +40,7 @@ fn the_store_survives_a_restart_of_all_replicas() {
         });
     };
     let servers = NAMES.map(start);
+    servers[0].execute("init").unwrap();
     write(&servers, "set colour dark blue");
     eventually(|| servers[1].execute("snapshot"));
     write(&servers, "set size 7");

@@ -106,7 +106,13 @@ impl Replica {
 
     /// Starts a shard on disk. Returns once `a` leads and all three vote.
     pub fn start_all(layout: &Layout, execution: Execution) -> [Self; 3] {
-        let replicas = start_voters(|name| Self::start(&layout.builder(name), execution));
+        let is_new = !layout.path("a").exists();
+        let start = |name| Self::start(&layout.builder(name).set("bootstrap", "manual"), execution);
+        let replicas = NAMES.map(start);
+        if is_new {
+            replicas[0].shard.init(SOON).unwrap();
+        }
+        replicas.iter().for_each(|replica| wait_for_voters(&replica.shard, &NAMES));
         replicas[0].wait_until_leading();
         replicas
     }

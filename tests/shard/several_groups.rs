@@ -19,7 +19,7 @@ fn start(layout: &Layout, name: &str) -> Replica {
         "site:\n  server:\n    - [\"a0:7001\", \"l0:7003\"]\n    - [\"b1:7002\", \"l1:7004\"]\n\
          process: {{ a0: a, b1: b, l0: learner, l1: learner }}\n\
          host: {{ a: {host}, b: {host}, learner: {host} }}\n\
-         raft: {{ data_dir: {place}, control_socket: {place}.sock, log_disk_bytes: 1MiB }}\n"
+         raft: {{ bootstrap: auto, data_dir: {place}, control_socket: {place}.sock, log_disk_bytes: 1MiB }}\n"
     );
     let file = format!("{place}.yml");
     std::fs::write(&file, text).unwrap();

@@ -3,22 +3,23 @@
 //! A test that depends on timing tries a range of moments, and asserts that one of them reaches its
 //! situation.
 
-use mako_raft::ids::{Level, ProcessId};
+use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::Gate;
 use mako_raft::types::members::{MemberChange, MemberRequest, Verdict};
 
 use crate::script::{self, process, step_until};
-use crate::sim::checks::lineages::reachable_voters;
 use crate::sim::checks::recovery::finish;
 use crate::sim::faults::links::{block, both_ways, unblock};
 use crate::sim::operator::backup::Backup;
 use crate::sim::operator::members;
-use crate::sim::plan::Feature::{self, Careless, Discovery, Disks, Formats, Name, Reckless};
+use crate::sim::plan::Feature::{
+    self, AutoBootstrap, Careless, Discovery, Disks, Formats, Name, Reckless,
+};
 use crate::sim::plan::Plan;
 use crate::sim::situations::Situation;
 use crate::sim::table::Set;
 use crate::sim::world::files::{address_of, render};
-use crate::sim::world::{MachineId, Software, World};
+use crate::sim::world::{MachineId, World};
 
 const TIMEOUT_MS: u64 = 20_000;
 const TICK_MS: u64 = 10;
@@ -81,43 +82,6 @@ fn move_member(world: &mut World, name: &str) -> MachineId {
 fn start_with_current_file(world: &mut World, machine: MachineId) {
     world.machines[machine].file = Some(process(world, LEADER).table.clone());
     world.start(machine);
-}
-
-#[test]
-fn the_founders_record_a_bootstrap_that_a_restarted_proposer_completes() {
-    let mut reached = 0;
-    for delay_ms in (0..100).step_by(TICK_MS as usize) {
-        let mut world = started(3, &[]);
-        run_until(&mut world, |world| process(world, 0).seen.has_proposed_lineage);
-        world.run_ms(delay_ms).unwrap();
-        let proposer = process(&world, 0).run;
-        if process(&world, 0).lineage.is_some() {
-            break;
-        }
-        world.kill(0, "the operator stops it");
-        world.start(0);
-        run_until(&mut world, |world| world.executing(0).is_some());
-
-        let founders = [1, 2].map(|machine| process(&world, machine));
-        let is_completed_by_outsider = process(&world, 0).seen.has_proposed_lineage
-            && founders
-                .iter()
-                .all(|it| !it.seen.has_proposed_lineage && it.seen.founders.contains(&proposer));
-        if is_completed_by_outsider {
-            reached += 1;
-            assert!(
-                founders.iter().all(|it| it
-                    .replica
-                    .introduction()
-                    .standing
-                    .details
-                    .is_some_and(|it| it.creation.is_some())),
-                "after {delay_ms} ms"
-            );
-        }
-        finish(&mut world).unwrap();
-    }
-    assert!(reached > 0, "no restarted proposer has completed its earlier proposal");
 }
 
 #[test]
@@ -196,35 +160,6 @@ fn a_leaving_member_with_the_longest_log_is_elected_and_then_removed() {
     world.expect("four voters serve", |it| is_removed(it) && it.is_serving()).unwrap();
 }
 
-/// The shard's only voter accepts connections but does not answer, so the upgraded process must not
-/// support a second bootstrap.
-#[test]
-fn a_majority_of_an_earlier_release_names_an_upgraded_process_as_a_founder_without_its_help() {
-    const UPGRADED: MachineId = 4;
-    let mut world = serving(5);
-    for machine in (1..5).rev() {
-        assert_eq!(command(&mut world, MemberChange::Remove(format!("p{machine}"))), Verdict::Done);
-        world.run_ms(1_000).unwrap();
-        world.wipe(machine);
-    }
-    set_frozen(&mut world, LEADER, true);
-    for machine in (1..5).rev() {
-        if machine != UPGRADED {
-            world.machines[machine].software = Software::at(Level::MEMBERS);
-        }
-        world.start(machine);
-    }
-    run_until(&mut world, |world| process(world, 1).lineage.is_some());
-
-    let (founder, upgraded) = (process(&world, 1), process(&world, UPGRADED));
-    assert_ne!(founder.lineage, process(&world, LEADER).lineage);
-    assert!(founder.seen.founders.contains(&upgraded.run));
-    assert!(reachable_voters(&world, upgraded).any(|it| it.machine == LEADER));
-    assert!(!upgraded.seen.has_backed_bootstrap);
-    set_frozen(&mut world, LEADER, false);
-    finish(&mut world).unwrap();
-}
-
 /// `prepare` starts a process that is about to be admitted, and returns its machine. That process is
 /// moved while it is a learner, and must become a voter and stay one until its successor starts.
 fn keeps_its_seat_when_moved_as_a_learner(prepare: fn(&mut World) -> MachineId) {
@@ -289,35 +224,16 @@ fn rendered_for_five(features: &[Feature]) -> World {
 
 #[test]
 fn an_empty_majority_of_a_larger_template_does_not_bootstrap() {
-    for features in [&[][..], &[Name]] {
+    for features in [&[AutoBootstrap][..], &[AutoBootstrap, Name]] {
         let mut world = rendered_for_five(features);
         world.wipe(2);
         (2..5).for_each(|machine| world.start(machine));
         world.run_ms(TIMEOUT_MS).unwrap();
         assert_eq!(world.cx.shards[0].history.lineages().count(), 1);
-        assert_eq!(process(&world, 2).seen.serving_since.is_some(), !features.is_empty());
+        assert_eq!(process(&world, 2).seen.serving_since.is_some(), features.contains(&Name));
         let advice = process(&world, 3).status.advice.clone().unwrap();
         assert!(advice.contains("mako-raft member add p3 m3:7003"), "{advice}");
     }
-}
-
-#[test]
-fn the_only_empty_process_that_reaches_a_shard_with_other_files_is_not_outvoted() {
-    let mut world = serving(1);
-    for name in ["p1", "p2", "p3", "p4"] {
-        world.add_machine(0, name);
-    }
-    let file = render(&[0, 1, 2, 3, 4], &world, 0);
-    block(&mut world, &both_ways(&[0], &[1, 2, 3]));
-    for machine in 1..5 {
-        world.machines[machine].file = Some(file.clone());
-        world.start(machine);
-    }
-    let lineages = |world: &World| world.cx.shards[0].history.lineages().count();
-    world.run_ms(TIMEOUT_MS).unwrap();
-    assert_eq!(lineages(&world), 1);
-    world.kill(0, "the operator stops it");
-    run_until(&mut world, |it| lineages(it) == 2);
 }
 
 #[test]

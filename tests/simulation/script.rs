@@ -26,10 +26,11 @@ pub fn bank(seed: u64, features: &[Feature]) -> Plan {
     plan
 }
 
-/// Starts every process, without an operator.
+/// Starts every process. The operator only creates the shard.
 pub fn started(plan: Plan) -> World {
     let mut world = World::new(plan, Detail::Nothing);
     (0..world.machines.len()).for_each(|machine| world.start(machine));
+    operator::create(&mut world);
     world
 }
 

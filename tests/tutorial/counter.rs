@@ -39,8 +39,11 @@ fn execute(shard: &Shard, counter: &Counter, line: &str) -> Result<String, Box<d
     } else if line == "get" {
         shard.read_barrier(TIMEOUT).wait()?;
         Ok(counter.0.lock().unwrap().to_string())
+    } else if line == "init" {
+        shard.init(TIMEOUT)?;
+        Ok("created the shard".to_owned())
     } else {
-        Err("type `add NUMBER` or `get`".into())
+        Err("type `add NUMBER`, `get` or `init`".into())
     }
 }
 

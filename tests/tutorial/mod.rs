@@ -100,6 +100,10 @@ fn the_total_survives_a_kill_of_the_leader_and_of_all_replicas() {
     let (names, host, directory) = (["a", "b", "c"], own_address(), tempfile::tempdir().unwrap());
     let start = |name| Terminal::start(name, &host, directory.path());
     let mut terminals = Vec::from(names.map(start));
+    eventually(|| match terminals[0].ask("init").unwrap_err() {
+        answer if answer == "created the shard" || answer.contains("exists already") => Ok(()),
+        answer => Err(answer),
+    });
     let (leader, before) = add(&mut terminals, 500);
     assert_all_read(&mut terminals, before);
 

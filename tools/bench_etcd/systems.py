@@ -86,7 +86,7 @@ class KvServer(RespSystem):
     def __init__(self, server: Path, programs: Path, directory: Path, cleanup: ExitStack) -> None:
         super().__init__(programs)
         # The benchmark runs none of the shard's commands, so the tool need not exist.
-        self._shard = Shard(directory, [server], Path("mako-raft"), {})
+        self._shard = Shard(directory, [server], Path("mako-raft"), {"bootstrap": "auto"})
         cleanup.callback(self._shard.close)
         self._shard.start()
         self.processes = {replica.host: replica.process for replica in self._shard.replicas}

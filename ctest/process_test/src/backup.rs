@@ -50,7 +50,7 @@ impl Bank {
         }
         add_operator(&shards);
         for shard in shards.iter_mut() {
-            shard.all().for_each(|i| shard.start(i));
+            shard.start_new();
             shard.start_load();
         }
         let bank = Self { disks, shards, plan: plan.clone() };

@@ -77,6 +77,9 @@ impl Shards {
     /// Starts the stopped replicas, and waits until the cluster serves a load from one region.
     pub fn start_all(&mut self) {
         for shard in &mut self.shards {
+            if shard.is_new() {
+                shard.start_new();
+            }
             shard
                 .all()
                 .filter(|&i| !shard[i].is_up())

@@ -44,7 +44,9 @@ impl Terminals {
         }
         directory.write("shard.yml", &file);
         let replicas = ALL.map(|i| Launcher::new(&topology::process_name(i), &directory));
-        Self { replicas, directory, variables: Vec::new(), timeout: Duration::from_secs(30) }
+        // Tests of other things start and replace hosts freely, and give no `mako-raft init`.
+        let variables = vec![("MAKO_RAFT_BOOTSTRAP", "auto".to_owned())];
+        Self { replicas, directory, variables, timeout: Duration::from_secs(30) }
     }
 
     /// Replaces the configuration file.
@@ -67,6 +69,10 @@ impl Terminals {
     /// Sets an environment variable for later commands.
     pub fn set(&mut self, name: &'static str, value: impl ToString) {
         self.variables.push((name, value.to_string()));
+    }
+
+    pub fn unset(&mut self, name: &str) {
+        self.variables.retain(|(key, _)| *key != name);
     }
 
     pub fn timeout(&self) -> Duration {

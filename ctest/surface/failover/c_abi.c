@@ -81,11 +81,12 @@ static mako_raft_status start_handle(mako_raft_extended_host host, const char *d
   const mako_raft_pair member = {"a", address};
   const mako_raft_pair on_disk = {"data_dir", data_dir};
   const mako_raft_pair in_memory = {"durability", "memory"};
-  const mako_raft_pair settings[] = {{"max_log_bytes", "1MiB"}, data_dir ? on_disk : in_memory};
+  const mako_raft_pair settings[] = {
+      {"max_log_bytes", "1MiB"}, {"bootstrap", "auto"}, data_dir ? on_disk : in_memory};
   host.base.size = sizeof host;
   host.base.context = &destroyed;
   host.base.destructor = post;
-  return mako_raft_shard_start_with("a", 2, &member, 1, settings, 2, &host.base, &shard);
+  return mako_raft_shard_start_with("a", 2, &member, 1, settings, 3, &host.base, &shard);
 }
 
 static void begin(bool has_handle, const char *data_dir) {

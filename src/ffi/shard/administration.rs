@@ -69,9 +69,9 @@ pub unsafe extern "C" fn mako_raft_text_free(text: *mut c_char) {
     }
 }
 
-/// Creates a new, empty shard, and waits until it has a leader. With raft.bootstrap: manual, call it
-/// once, on one voter, while a majority of the voters is running. Do not call it at every start: if
-/// the existing shard cannot be reached, it creates a second.
+/// Creates a new, empty shard, and waits until it has a leader. A shard with data directories needs
+/// this once, on one voter. It waits until all voters are running. Do not call it at every start: if
+/// all voters have started without their data, it creates an empty shard.
 ///
 /// Errors: MAKO_RAFT_ORDER if the shard exists, and inside a callback; MAKO_RAFT_UNFINISHED after the
 /// timeout.

@@ -106,7 +106,7 @@ pub struct Report {
     pub stalls: Option<Vec<Stall>>,
     /// `None` before the first membership change, unless the shard has a name.
     pub membership: Option<Membership>,
-    /// The setting `raft.bootstrap`.
+    /// The setting `raft.bootstrap`, or its default for this process.
     pub bootstrap: Word<BootstrapMode>,
     /// The time since a backup was last taken from this replica.
     pub last_backup_age_seconds: Option<u64>,

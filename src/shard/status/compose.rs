@@ -72,7 +72,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         stalls: status.map(|status| snapshot::compose::stalls(status, name)),
         membership: (!table.is_seed() || is_named_member)
             .then(|| Membership { version: table.version.to_string(), table: table.to_text() }),
-        bootstrap: settings.bootstrap.into(),
+        bootstrap: settings.bootstrap_mode().into(),
         last_backup_age_seconds: None,
         published: BTreeMap::new(),
         control_socket_error: None,

@@ -202,11 +202,8 @@ impl Operator {
 #[test]
 fn the_pages_of_a_leader_and_a_follower() {
     let operator = Operator::new();
-    // If all three started at once, the number of membership entries would vary.
-    let [a, b] = ["a", "b"].map(|name| operator.start(name));
-    a.shard.init(SOON).unwrap();
-    a.wait_until_leading();
-    let replicas = [a, b, operator.start("c")];
+    let replicas = NAMES.map(|name| operator.start(name));
+    replicas[0].shard.init(SOON).unwrap();
     operator.wait_until_healthy("a");
     for (partition, log) in [(0, "one"), (0, "two"), (1, "three")] {
         replicas[0].write(partition, log).unwrap();

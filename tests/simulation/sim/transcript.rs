@@ -190,6 +190,8 @@ fn obey(world: &mut World, words: &[&str]) -> Answer {
                 life.account().undecided()
             )]);
         }
+        // The command lapses after two seconds, unless it is repeated.
+        ["init", who] => _ = operator::initialize(world, machine(who)?),
         ["databases"] => {
             return Ok(world.all_running().map(|it| describe_database(world, it)).collect())
         }

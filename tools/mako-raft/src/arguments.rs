@@ -50,7 +50,7 @@ pub struct GivenAddress {
 pub enum Command {
     /// Shows the status of every replica, including unreachable ones
     Status(Status),
-    /// Creates a new, empty shard from running processes; needed once with raft.bootstrap: manual
+    /// Creates a new, empty shard from running processes; needed once if they have data directories
     Init(Init),
     /// Lets a halted shard or an excluded replica continue, after the other side has been stopped
     Resume(Resume),
@@ -144,9 +144,10 @@ pub struct Status {
 
 #[derive(Args)]
 #[command(after_help = "Example:  mako-raft init -f shard.yml\n\n\
-    Start a majority of the voters, and run it once on the machine of any of them, as the user that the replica runs as. \
-    It is refused if a process that can be reached already belongs to a shard. Do not put it into a start script: if the \
-    existing shard cannot be reached, it creates a second one. With a cluster file, it creates every shard.\n\n\
+    A shard with data directories needs this once. Run it on the machine of any voter, as the user that the replica runs \
+    as. It waits until all voters are running, and is refused if one of them belongs to a shard. Do not put it into a \
+    start script: if all voters have started without their data, it creates an empty shard. With a cluster file, it \
+    creates every shard.\n\n\
     Exit status: 0 the new shard has a leader; 1 it failed or was refused; 3 it is still waiting at the timeout.")]
 pub struct Init {
     #[command(flatten)]
@@ -157,7 +158,7 @@ pub struct Init {
     /// Also exits with 0 if the shard exists already
     #[arg(long)]
     pub if_not_exists: bool,
-    /// How long to wait for the first leader, in seconds
+    /// How long to wait for the voters and the first leader, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
     pub timeout: Duration,
 }
@@ -378,8 +379,8 @@ pub struct Import {
 #[command(after_help = "Example:  mako-raft restore -f shard.yml -P localhost -r /data/localhost \
     monday.backup\n\n\
     Run it for one process only, as the user that the replica will run as. Start that replica, \
-    and when it leads, start the others without data. With raft.bootstrap: manual, the replicas \
-    can start in any order. The new shard may have any addresses and size, but needs the same \
+    and the others without data, in any order. Do not run mako-raft init. \
+    The new shard may have any addresses and size, but needs the same \
     partitions.")]
 pub struct Restore {
     #[command(flatten)]

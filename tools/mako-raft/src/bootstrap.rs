@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use mako_raft::config::settings::BootstrapMode;
+use mako_raft::config::settings::ControlPlace;
 use mako_raft::shard::report::{Report, Role, Word};
 use mako_raft::types::members::{is_learner, Verdict};
 
@@ -11,10 +11,15 @@ use crate::arguments::{Init, Resume};
 use crate::cluster::{worst, Cluster};
 use crate::replicas::{cluster_of, is_member, Observed, Replicas, Target, Timeout};
 use crate::status::printable;
-use crate::{ask, Unfinished};
+use crate::{ask, operator, Unfinished};
 
 /// The replica forgets a request that is not repeated.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// `init` says what it waits for once that has lasted this long.
+const QUIET_WAIT: Duration = Duration::from_secs(3);
+
+/// The last line of the instructions after one replica has been given the shard's data.
+pub const START_ORDER: &str = "The replicas can start in any order. Do not run mako-raft init.\n";
 
 pub fn init(arguments: &Init) -> Result<String, Unfinished> {
     let Some(cluster) = Cluster::named_by(&arguments.shard.files)? else {
@@ -41,16 +46,53 @@ fn check_shard(replicas: &Replicas, status: &Report) -> Result<(), String> {
     }
 }
 
-fn init_shard(replicas: &Replicas, arguments: &Init) -> Result<String, Unfinished> {
+/// The time that `init` has left, and what it has told the operator about its wait.
+struct Wait {
+    began: Instant,
+    timeout: Duration,
+    reported: String,
+}
+
+impl Wait {
+    /// Pauses before the next attempt. Returns false at the timeout.
+    fn pause(&mut self, reason: String) -> bool {
+        let elapsed = self.began.elapsed();
+        if elapsed >= self.timeout {
+            return false;
+        }
+        if elapsed >= QUIET_WAIT && reason != self.reported {
+            crate::complain(&printable(&reason));
+            self.reported = reason;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+        true
+    }
+}
+
+fn find_voter(replicas: &Replicas, name: Option<&str>) -> Result<Target, Unfinished> {
     let is_voter = |status: &Report| !is_learner(&status.process);
-    let target = match &arguments.process {
-        Some(name) => Target::voter(replicas, name)?,
-        None => Target::first(replicas, &[(is_voter, "a learner does not vote")])?,
+    match name {
+        Some(name) => Target::voter(replicas, name),
+        None => Target::first(replicas, &[(is_voter, "a learner does not vote")]),
+    }
+}
+
+fn init_shard(replicas: &Replicas, arguments: &Init) -> Result<String, Unfinished> {
+    let mut wait =
+        Wait { began: Instant::now(), timeout: arguments.timeout, reported: String::new() };
+    // The replica on this machine may have just been started.
+    let has_socket = replicas.configuration.settings.control_socket != Some(ControlPlace::Off);
+    let may_appear = has_socket && operator::name().is_none();
+    let target = loop {
+        match find_voter(replicas, arguments.process.as_deref()) {
+            Err(Unfinished::Failed(why))
+                if may_appear && wait.pause(format!("Still trying. {why}")) => {}
+            found => break found?,
+        }
     };
     let (socket, status) = target.into_parts();
     check_version(&status)?;
     check_shard(replicas, &status)?;
-    let deadline = Instant::now() + arguments.timeout;
     loop {
         let interrupted = |why| format!("The outcome is unknown: {why}. See mako-raft status.");
         match ask::verdict(&socket, "/init").map_err(interrupted)? {
@@ -61,14 +103,14 @@ fn init_shard(replicas: &Replicas, arguments: &Init) -> Result<String, Unfinishe
             Verdict::Refused(reason) => {
                 return Err(format!("No shard was created: {reason}.").into())
             }
-            Verdict::Pending(what) if Instant::now() >= deadline => {
+            Verdict::Pending(what) if wait.pause(format!("Waiting for {what}.")) => {}
+            Verdict::Pending(what) => {
                 return Err(Unfinished::NotYet(format!(
                     "After {} s, the bootstrap still waits for {what}. Check with mako-raft \
                      status, and repeat the command if there is no shard.",
                     arguments.timeout.as_secs()
                 )));
             }
-            Verdict::Pending(_) => std::thread::sleep(POLL_INTERVAL),
         }
     }
 }
@@ -119,21 +161,4 @@ fn check_version(status: &Report) -> Result<(), String> {
     }
     let name = printable(&status.process);
     Err(format!("{name} runs a version without this command. Upgrade it first."))
-}
-
-/// Says when the empty processes may be started, if only `first` has the shard's data.
-pub fn start_order(mode: BootstrapMode, first: &str) -> String {
-    match mode {
-        BootstrapMode::Manual => {
-            "With raft.bootstrap: manual, the replicas can start in any order. Do not run \
-             mako-raft init.\n"
-                .to_owned()
-        }
-        BootstrapMode::Auto => format!(
-            "Start them only while {first} leads and they can reach it, or they may bootstrap an \
-             empty shard.\n\
-             To make it safe to start them in any order, set raft.bootstrap: manual \
-             (recommended).\n"
-        ),
-    }
 }

@@ -5,9 +5,9 @@ use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::SocketAddr;
 
 use mako_raft::config::cluster::ClusterFile;
-use mako_raft::config::settings::WithoutChoice;
+use mako_raft::config::settings::{BootstrapMode, PreferredLeader, WithoutChoice};
 use mako_raft::config::topology::{Process, Role, Topology};
-use mako_raft::config::{self, settings::PreferredLeader, ConfigError, Configuration};
+use mako_raft::config::{self, ConfigError, Configuration};
 use mako_raft::ids::Level;
 use mako_raft::shard::plaintext;
 use mako_raft::types::cluster::Place;
@@ -87,6 +87,12 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
         None => "in memory only".to_owned(),
     };
     let _ = writeln!(text, "logs: {place}");
+    let creator = match (settings.bootstrap, settings.bootstrap_mode()) {
+        (_, BootstrapMode::Manual) => "mako-raft init",
+        (Some(_), _) => "the voters themselves, whenever all of them are empty",
+        (None, _) => "the voters themselves, or mako-raft init if they get a data directory",
+    };
+    let _ = writeln!(text, "created by: {creator}");
     if let Some(name) = &settings.shard_name {
         let _ = writeln!(text, "shard name: {name}");
     }

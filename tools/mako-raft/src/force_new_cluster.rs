@@ -1,6 +1,5 @@
 //! `mako-raft force-new-cluster`: one survivor goes on alone.
 
-use mako_raft::config::settings::BootstrapMode;
 use mako_raft::shard::verdict::causes;
 use mako_raft::shard::DatabaseState;
 
@@ -40,11 +39,10 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
         )));
     }
     ask::order(&socket, "/force-new-cluster")?;
-    let mode = status.bootstrap.known().unwrap_or(BootstrapMode::Auto);
     Ok(format!(
         "{name} continues as the only voter. Start the others with their data directories moved \
          away.{caveat}\n\
          {}",
-        bootstrap::start_order(mode, name)
+        bootstrap::START_ORDER
     ))
 }

@@ -19,7 +19,7 @@ pub fn start_archiver(shard: &Shard, options: &[&str]) -> Replica {
 fn an_entry_is_found_and_restored_from_a_directory_a_backup_and_an_archive() {
     replicas::be_one_if_told();
     let shard = Shard::new();
-    let running = PROCESSES.map(|process| shard.start(process));
+    let running = shard.create();
     let archiver = start_archiver(&shard, &[]);
     let [archive, backup, directory] = ["archive", "backup", "p1"].map(|it| shard.argument(it));
     shard.once(1, &["archive", "run", &archive], &["another archiver"]);
@@ -62,7 +62,7 @@ fn an_entry_is_found_and_restored_from_a_directory_a_backup_and_an_archive() {
 fn a_point_before_the_snapshot_is_refused() {
     replicas::be_one_if_told();
     let shard = Shard::with_snapshots();
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     eventually(|| {
         outcome(&mut shard.tool(&["log", "show", &shard.argument("p1"), "--from", "50"]), 0, &[])
     });

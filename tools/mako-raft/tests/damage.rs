@@ -59,7 +59,8 @@ impl Plan {
     }
 
     fn founder(&self, name: &str) -> Builder {
-        self.builder(name).member("a", &self.layout.address(0)).member("b", &self.layout.address(1))
+        let builder = self.builder(name).set("bootstrap", "auto");
+        builder.member("a", &self.layout.address(0)).member("b", &self.layout.address(1))
     }
 
     fn restore(&self, name: &str) {

@@ -25,6 +25,7 @@ const PARTITIONS: u32 = 2;
 fn start(shard: &Shard, process: usize, file: &str) -> Replica {
     let name = GROWN[process];
     let mut command = shard.replica(name, file);
+    command.env("MAKO_RAFT_BOOTSTRAP", "auto");
     Replica(Process::spawn(command.env(RECORDS, shard.path(name)).stdin(Stdio::piped())))
 }
 

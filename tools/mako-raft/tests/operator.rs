@@ -7,13 +7,13 @@ use std::os::unix::fs::FileExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::mpsc;
 
-use crate::replicas::{self, first_segment, outcome, said, tool, Shard, PROCESSES};
+use crate::replicas::{self, first_segment, outcome, said, tool, Shard};
 
 #[test]
 fn an_operator_sees_the_shard_moves_its_leader_and_rescues_its_last_survivor() {
     replicas::be_one_if_told();
     let shard = Shard::new();
-    let mut running = PROCESSES.map(|process| Some(shard.start(process)));
+    let mut running = shard.create().map(Some);
     let all = [
         "localhost  leader",
         "p1         follower",
@@ -55,7 +55,7 @@ fn a_voter_whose_callbacks_hang_is_named_and_no_command_relies_on_it() {
     replicas::be_one_if_told();
     let shard = Shard::new();
     shard.set("slow_member_ms: 1000");
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     shard.once(0, &["status", "--wait", "30"], &[]);
     std::fs::write(shard.hang_file("p2"), "").unwrap();
     let reason = "has a callback that does not return";
@@ -74,7 +74,7 @@ fn a_voter_whose_callbacks_hang_is_named_and_no_command_relies_on_it() {
 fn a_log_is_looked_at_without_a_change_and_damage_is_named_with_its_place() {
     replicas::be_one_if_told();
     let shard = Shard::new();
-    let [first, second, third] = PROCESSES.map(|process| shard.start(process));
+    let [first, second, third] = shard.create();
     shard.until(0, &["status"], &[]);
     let data = shard.path("p1").display().to_string();
     let live = shard.command(&["log", "verify", &data]);
@@ -168,7 +168,7 @@ fn a_placeholder_gives_each_process_its_own_control_socket() {
     shard.set(&format!("durability: memory, status_listen: off, control_socket: {path:?}"));
     let checked = shard.command(&["config", "check", &shard.file()]);
     assert!(checked.status.success() && !said(&checked).contains("warning"), "{checked:?}");
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     shard.until(0, &["status"], &["p1         follower", "p2         follower"]);
     let of_p1 = shard.place.path().join(socket.replace("{process}", "p1"));
     let by_socket = shard.command(&["status", "--wait", "30", "-f", of_p1.to_str().unwrap()]);
@@ -227,7 +227,7 @@ fn a_closed_pipe_does_not_change_the_exit_status() {
 fn a_member_that_the_files_lack_takes_commands_and_needs_no_drain_after_a_crash() {
     replicas::be_one_if_told();
     let shard = Shard::new();
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     shard.until(0, &["status"], &[]);
     let (address, file) = (format!("{}:22301", shard.host), shard.argument("grown.yml"));
     shard.once(0, &["member", "add", "p3", &address, "-o", &file], &[]);

@@ -9,7 +9,7 @@ use harness::SOON;
 
 use serde_json::{json, Value};
 
-use crate::replicas::{self, Shard, PROCESSES};
+use crate::replicas::{self, Shard};
 
 const DASHBOARD: &str = include_str!("../../grafana/mako-raft.json");
 const ALERTS: &str = include_str!("../../prometheus/alerts.yml");
@@ -128,7 +128,7 @@ impl Drop for Browser {
 fn the_page_follows_the_shard_while_its_leader_is_killed() {
     replicas::be_one_if_told();
     let shard = Shard::new();
-    let [first, second, third] = PROCESSES.map(|process| shard.start(process));
+    let [first, second, third] = shard.create();
     shard.until(0, &["status"], &[]);
     let profile = shard.place.path().join("browser").display().to_string();
     let browser = Browser::open(&profile);
@@ -239,7 +239,7 @@ fn assert_has_all_that_is_queried(metrics: &str) {
 fn the_metrics_cover_the_alerts_and_the_dashboard_and_show_a_split() {
     replicas::be_one_if_told();
     let shard = Shard::with_snapshots();
-    let [first, second, third] = PROCESSES.map(|process| shard.start(process));
+    let [first, second, third] = shard.create();
     shard.until(0, &["status"], &[]);
     let healthy = [
         "mako_raft_is_leader 1",

@@ -12,7 +12,7 @@ use crate::replicas::{self, Replica, Shard, PROCESSES};
 fn running_shard() -> (Shard, [Replica; 3]) {
     replicas::be_one_if_told();
     let shard = Shard::with_snapshots();
-    let running = PROCESSES.map(|process| shard.start(process));
+    let running = shard.create();
     shard.until(0, &["status"], &["localhost  leader", "Snapshot sources: 2."]);
     wait_for_submission(&shard, "localhost");
     (shard, running)
@@ -131,6 +131,7 @@ fn check_exits_with_0_only_if_all_voters_agree_and_status_reports_a_difference()
         shard.set_digest(process, 0xa);
         shard.start(process)
     });
+    shard.init();
     shard.until(0, &["status"], &["localhost  leader"]);
     shard.once(0, &["check", "-P", "p1"], &["3  000000000000000a", "all voters are equal"]);
 
@@ -164,7 +165,7 @@ fn check_exits_with_0_only_if_all_voters_agree_and_status_reports_a_difference()
 fn a_host_without_snapshot_callbacks_refuses() {
     replicas::be_one_if_told();
     let shard = Shard::new();
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     shard.until(0, &["status"], &[]);
     snapshot(&shard, 1, &[], "callbacks");
     shard.once(1, &["check"], &["no digest callback"]);

@@ -31,7 +31,6 @@ const OPERATOR_KEYS: [&str; 4] = ["data_dir", "durability", "bootstrap", "tls.mo
 ///
 /// ```
 /// # use mako_raft_config as mako_raft;
-/// use mako_raft::config::settings::BootstrapMode;
 /// use mako_raft::config::Builder;
 ///
 /// let configuration = Builder::new("b")
@@ -40,7 +39,6 @@ const OPERATOR_KEYS: [&str; 4] = ["data_dir", "durability", "bootstrap", "tls.mo
 ///     .member("c", "10.0.0.3:7000")
 ///     .partitions(4)
 ///     .shard_name("production.orders")
-///     .bootstrap(BootstrapMode::Manual)
 ///     .data_dir("/var/lib/orders")
 ///     .tls("certs/ca.pem", "certs/b.pem", "certs/b.key")
 ///     .set("log_disk_bytes", "1 GiB")
@@ -102,8 +100,8 @@ impl Builder {
         self.set("durability", "memory")
     }
 
-    /// With [`BootstrapMode::Manual`], only `Shard::init` creates the shard, so replicas that have
-    /// lost their data never create a second one. This is recommended for production.
+    /// With [`BootstrapMode::Manual`], only `Shard::init` or `mako-raft init` creates the shard.
+    /// That is the default with a data directory.
     pub fn bootstrap(self, mode: BootstrapMode) -> Self {
         match mode {
             BootstrapMode::Auto => self.set("bootstrap", "auto"),

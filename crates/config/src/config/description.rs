@@ -24,6 +24,25 @@ pub const ROUTE: &str = "/description";
 const PROCESS: &str = "process";
 const DEFAULT_STATUS_PORTS: &str = "default_status_ports";
 
+/// The arguments with which the command finds the replica with this configuration, each after a
+/// space. They are empty if the replica has neither files nor a data directory.
+pub fn command_arguments(Configuration { arguments, settings, .. }: &Configuration) -> String {
+    let paths: Vec<&Path> = match arguments.files == [builder::SOURCE] {
+        true => settings.data_dir.as_deref().into_iter().collect(),
+        false => arguments.files.iter().map(Path::new).collect(),
+    };
+    paths.into_iter().flat_map(|path| [" -f ".to_owned(), shell_word(&absolute(path))]).collect()
+}
+
+/// `path` as one word of a shell command.
+pub fn shell_word(path: &str) -> String {
+    let path = if path.starts_with('-') { format!("./{path}") } else { path.to_owned() };
+    if path.bytes().all(|it| it.is_ascii_alphanumeric() || b"/._-".contains(&it)) {
+        return path;
+    }
+    format!("'{}'", path.replace('\'', r"'\''"))
+}
+
 /// The description of the replica with this configuration.
 pub fn render(configuration: &Configuration) -> String {
     let Configuration { topology, settings, arguments, .. } = configuration;

@@ -57,10 +57,7 @@ const REQUIREMENTS: [Requirement; 4] = [
 
 /// The settings that should be the same on all members. None of them weakens durability or security.
 fn shared(settings: &Settings, topology: &Topology) -> Vec<(&'static str, String)> {
-    let bootstrap = match settings.bootstrap {
-        BootstrapMode::Auto => "auto",
-        BootstrapMode::Manual => "manual",
-    };
+    let bootstrap = if settings.bootstrap == Some(BootstrapMode::Manual) { "manual" } else { "" };
     let preferred_leader = match settings.preferred_leader {
         PreferredLeader::Designated => "designated",
         PreferredLeader::Nobody => "none",
@@ -227,7 +224,7 @@ mod tests {
         for texts in [&[own, &text][..], &[&text, own], &[&(text.clone() + own)]] {
             let Settings { heartbeat_ms, compression, bootstrap, .. } = start(texts).0;
             assert_eq!((heartbeat_ms, compression), (50, Compression::Zstd));
-            assert_eq!(bootstrap, BootstrapMode::Manual);
+            assert_eq!(bootstrap, Some(BootstrapMode::Manual));
         }
         assert!(!text_of(Builder::new("a").set("durability", "os")).contains(SECTION));
     }

@@ -37,7 +37,7 @@ pub struct ReplicaConfig {
     pub me: ProcessId,
     /// This start of this process.
     pub run: RunId,
-    /// Processes that may vote, in locale order. A majority of *these* is needed to form.
+    /// Processes that may vote, in locale order. All of them are needed to create the shard.
     pub voters: Vec<ProcessId>,
     /// Processes that receive everything and count for nothing.
     pub learners: Vec<ProcessId>,
@@ -85,6 +85,8 @@ pub struct ReplicaConfig {
 pub struct StartConfig {
     /// `raft.bootstrap`.
     pub bootstrap: BootstrapMode,
+    /// What follows `mako-raft init` in the command that reaches this process, with a leading space.
+    pub init_arguments: String,
     /// The driver carries out inquiries. Without them, a voter that has no link counts as absent.
     pub inquires: bool,
     /// The wall clock at [`ReplicaConfig::now`]. Without it, a lineage that this process creates has no known age.
@@ -161,23 +163,23 @@ impl ReplicaConfig {
         self.voters.iter().chain(gone).copied().collect()
     }
 
-    /// The files disagree on the number of voters, so two majorities may not overlap. A bootstrap then needs all voters.
-    pub(super) fn forms_with_all(&self) -> bool {
+    /// The files disagree on the number of voters, so two majorities may not overlap. The first election then needs all voters.
+    pub(super) fn begins_with_all(&self) -> bool {
         let former = self.former.as_ref().map(|former| former.voters.len());
         former.is_some_and(|former| former != self.voters.len())
     }
 
-    /// The number of voters that a bootstrap needs.
+    /// The number of voters that the first election needs.
     pub(super) fn founding_quorum(&self) -> usize {
         let founders = self.founders().len();
-        if self.forms_with_all() {
+        if self.begins_with_all() {
             founders
         } else {
             majority_of(founders)
         }
     }
 
-    /// The smallest bootstrap quorum under either set of files.
+    /// The smallest such number under either set of files.
     pub(super) fn least_quorum(&self) -> usize {
         let former = self.former.as_ref().map_or(usize::MAX, |former| former.voters.len());
         majority_of(former.min(self.voters.len()))
@@ -223,7 +225,7 @@ pub struct Timing {
     pub adapts_election: bool,
     /// [`super::Replica::peer_gone`] for the leader starts an election at once.
     pub fast_failover: bool,
-    /// How long others leave the designated process the first move.
+    /// How long the others leave the first move to the designated process.
     pub form_wait_ms: u64,
     /// A member not heard for so long is said to be missing, and the log is not kept for it.
     pub absent_ms: u64,

@@ -302,9 +302,9 @@ pub enum WaitsFor {
     /// It goes on.
     #[default]
     Nothing,
-    /// Unformed: a majority of the voter processes.
+    /// Only release 0.7.0 reports this, which creates a shard with a majority of the voters.
     MajorityToForm,
-    /// Unformed: a former lineage may hold logs, and only all voter processes together can tell.
+    /// Unformed: all voters must be connected and empty, and agree.
     AllVoters,
     /// Unformed: an operator's order names a survivor that was not met.
     Survivor,

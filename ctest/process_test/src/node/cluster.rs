@@ -95,6 +95,9 @@ impl Cluster {
             |i| Member { name: self.process_name(i), host: self.host(i), port: self.port(i) };
         let members: Vec<_> = (0..self.size()).map(member).collect();
         let mut text = topology::yaml(&members, *partitions);
+        // These hosts have no command with which to create a shard on disk.
+        let auto = if self.shape.data.is_some() { "bootstrap: auto\n" } else { "" };
+        let settings = format!("{auto}{settings}");
         if !settings.is_empty() {
             text += "raft:\n";
             text.extend(settings.lines().map(|line| format!("  {line}\n")));

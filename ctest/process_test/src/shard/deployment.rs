@@ -89,6 +89,26 @@ impl Deployment {
         self.start_with(i, "");
     }
 
+    /// No replica runs or has a Raft log.
+    pub fn is_new(&self) -> bool {
+        self.replicas.iter().all(|it| !it.is_up() && !it.data_dir().join("group-0").exists())
+    }
+
+    /// Starts every replica, and creates the shard.
+    #[track_caller]
+    pub fn start_new(&mut self) {
+        self.all().for_each(|i| self.start(i));
+        self.init();
+    }
+
+    /// Runs `mako-raft init`, unless the replicas create the shard by themselves.
+    #[track_caller]
+    pub fn init(&self) {
+        if self.plan.setting("bootstrap").map_or(self.plan.is_on_disk(), |it| it == "manual") {
+            self.tool(0, "init -f shard.yml", 0);
+        }
+    }
+
     pub fn start_with(&mut self, i: usize, knobs: &str) {
         self.launch(i, knobs, self.storage());
     }

@@ -50,10 +50,7 @@ impl Plan {
             shard.tool(0, "certs -f shard.yml", 0);
             std::os::unix::fs::symlink("certs", shard.path("tls")).unwrap();
         }
-        shard.all().for_each(|i| shard.start(i));
-        if self.setting("bootstrap") == Some("manual") {
-            shard.tool(0, "init -f shard.yml", 0);
-        }
+        shard.start_new();
         shard.await_voters();
         shard.start_load();
         shard

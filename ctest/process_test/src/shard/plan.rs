@@ -93,7 +93,7 @@ impl Plan {
         self.rate(20).knobs("log_bytes=100").set("form_wait_ms", "0")
     }
 
-    /// Only `mako-raft init` creates the shard. [`Self::start`] runs it.
+    /// Only `mako-raft init` creates the shard, even in memory. [`Self::start`] runs it.
     pub fn manual(self) -> Self {
         self.set("bootstrap", "manual")
     }

@@ -36,7 +36,7 @@ pub fn run(plan: Plan, old: Release, new: &Path) {
 fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
     // The release with level 2 must finish a transfer before the log in memory has turned over.
     let plan = plan.set("log_memory_bytes", "8MiB").rate(80).knobs("parts=2 ballast=1000000");
-    let mut shard = plan.host(old).start_compacted();
+    let mut shard = plan.host(old).set("bootstrap", "auto").start_compacted();
     shard.say("three old replicas have compacted their logs");
 
     // Followers serve snapshots before the leader does, so each follower loads from the other.
@@ -130,7 +130,7 @@ fn crash_all(shard: &mut Shard, event: &str) {
 
 /// Version 0.2.0 leaves a gap between the snapshot and the Raft log of a replica that it rebuilds.
 fn upgrade_directories_with_gaps(plan: Plan, old: Release, new: &Path) {
-    let mut shard = plan.host(old.host).start_compacted();
+    let mut shard = plan.host(old.host).set("bootstrap", "auto").start_compacted();
     outrun_the_snapshots(&mut shard);
     let [leader, followers @ ..] = shard.roles();
     for i in followers {

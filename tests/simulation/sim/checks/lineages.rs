@@ -5,20 +5,21 @@ use std::sync::Arc;
 
 use mako_raft::ids::{LogIndex, MemberId, ProcessId};
 use mako_raft::replica::output::{Event, Gate, Leadership, Role};
-use mako_raft::types::lineage::introduction::Mandate;
+use mako_raft::types::lineage::introduction::{BootstrapMode, Mandate};
 use mako_raft::types::members::MemberTable;
 
 use super::history::{LineageHistory, Origin};
 use super::{ensure, Checked, Violation};
 use crate::sim::coverage::Count;
-use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::files::{lists, machine_of, voters_in};
 use crate::sim::world::{LifeId, World};
 
+const ALL_VOTERS_ARE_EMPTY: &str = "a shard is created only while all voters are present and empty";
+
 /// A voter counts as reachable once it has been so for this long.
 const REACHABLE_US: u64 = 4_000_000;
-/// The time to ask a voter at a new address, and to tell the other founders.
+/// The time to ask a voter at a new address.
 const WARNING_US: u64 = 500_000;
 /// `mako-raft init` has no effect later than this after its last repetition.
 const INIT_US: u64 = 5_000_000;
@@ -32,10 +33,7 @@ fn has_lasted(world: &World, since: Option<u64>, us: u64) -> bool {
 }
 
 /// The voters of any lineage at the addresses at which `life` expects voters.
-pub fn reachable_voters<'a>(
-    world: &'a World,
-    life: &'a Process,
-) -> impl Iterator<Item = &'a Process> {
+fn reachable_voters<'a>(world: &'a World, life: &'a Process) -> impl Iterator<Item = &'a Process> {
     voters_in(&life.table).filter_map(|it| world.process(it)).filter(|it| {
         has_lasted(world, it.seen.voter_since, REACHABLE_US)
             && has_lasted(world, world.network.free_since(life.machine, it.machine), REACHABLE_US)
@@ -162,39 +160,36 @@ fn has_command(world: &World, life: &Process) -> bool {
     world.shard_of(life).history.last_init.is_some_and(|at| world.now() - at < INIT_US)
 }
 
+/// Every voter in the creator's table has had an empty incarnation that agreed, after a command if
+/// it waits for one.
 fn check_bootstrap(world: &World, creator: &Process, origin: Origin) -> Checked {
-    let has_command = has_command(world, creator);
-    let is_allowed = if origin == Origin::Initialized {
-        has_command
-    } else {
-        !world.cx.plan.has(Feature::ManualBootstrap)
-    };
-    ensure(is_allowed, "no lineage arises without its command", || {
-        format!("p{}: {origin:?}", creator.machine)
-    })?;
-    // The command overrides the silence of a frozen voter, and of an earlier release with other files.
-    // A voter that has announced its shutdown is as good as stopped.
-    let counts = |voter: &&Process| {
-        let is_unknown = !voter.inquires && !are_acquainted(creator, voter);
-        !(voter.replica.status().leaving || has_command && (!voter.is_running() || is_unknown))
-    };
-    // A majority of an earlier release needs no help, and names every empty process as a founder.
-    // A founder that has only just learned the voter's address has had no time to warn the others.
-    let is_responsible = |founder: &&Process| {
+    let is_founder = |it: &&Process| creator.seen.founders.contains(&it.run);
+    let founders: Vec<&Process> = world.incarnations(creator.shard).filter(is_founder).collect();
+    let waits = |it: &&Process| world.bootstrap_mode(it.machine) == BootstrapMode::Manual;
+    let needs_command = origin == Origin::Initialized || founders.iter().any(waits);
+    ensure(
+        has_command(world, creator) || !needs_command,
+        "no lineage arises without its command",
+        || format!("p{}: {origin:?}", creator.machine),
+    )?;
+    for voter in creator.table.members.iter().filter(|it| it.is_voter()) {
+        let has_agreed = |it: &&Process| {
+            it.me == voter.id && (it.id == creator.id || it.seen.has_accepted_lineage)
+        };
+        let text = || format!("p{} has bootstrapped without {}", creator.machine, voter.name);
+        ensure(founders.iter().any(has_agreed), ALL_VOTERS_ARE_EMPTY, text)?;
+    }
+    for founder in founders.iter().filter(|it| it.is_alive()) {
+        let text = || format!("p{} has data", founder.machine);
+        ensure(founder.account().commit == 0, ALL_VOTERS_ARE_EMPTY, text)?;
+        // The founder's own files may list other voters than those of the creator.
         let has_had_time =
             founder.seen.table_changed_us.is_none_or(|at| world.now() - at >= WARNING_US);
-        let could_warn = creator.inquires && has_had_time && founder.is_running();
-        creator.seen.founders.contains(&founder.run)
-            && founder.inquires
-            && (founder.seen.has_backed_bootstrap || could_warn)
-    };
-    for founder in world.running(creator.shard).filter(is_responsible) {
-        // What it knows about a voter with other files only keeps it from backing the bootstrap.
-        let is_cut_off = !founder.seen.has_backed_bootstrap
-            && world.network.is_cut(founder.machine, creator.machine);
-        let mut voters = reachable_voters(world, founder)
-            .filter(|it| !is_cut_off || are_acquainted(founder, it));
-        if let Some(voter) = voters.find(counts) {
+        let counts = |voter: &&Process| {
+            let is_unknown = !voter.inquires && !are_acquainted(founder, voter);
+            founder.inquires && has_had_time && !voter.replica.status().leaving && !is_unknown
+        };
+        if let Some(voter) = reachable_voters(world, founder).find(counts) {
             let text = format!("p{} can reach p{}", founder.machine, voter.machine);
             return Violation::new("no lineage arises while a voter can be reached", text);
         }

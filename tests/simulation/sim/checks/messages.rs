@@ -97,11 +97,9 @@ pub fn check(
 }
 
 fn note_departure(life: &mut Process, message: &PeerMessage, now_us: u64) {
-    use PeerMessage::{Accept, Accepted, Prepare, Promise};
+    use PeerMessage::{Accept, Accepted, Promise};
     let seen = &mut life.seen;
     seen.took_part |= matches!(message, Promise(..) | Accept(..) | Accepted(_));
-    seen.has_backed_bootstrap |= matches!(message, Prepare(_) | Promise(..) | Accepted(_));
-    seen.has_proposed_lineage |= matches!(message, Accept(..));
     seen.has_accepted_lineage |= matches!(message, Accepted(_));
     if let PeerMessage::Raft(lineage, it) = message
         && it.get_msg_type() == MessageType::MsgTimeoutNow

@@ -107,8 +107,6 @@ pub struct Seen {
 
     /// Its steps in a bootstrap.
     pub took_part: bool,
-    pub has_backed_bootstrap: bool,
-    pub has_proposed_lineage: bool,
     pub has_accepted_lineage: bool,
     /// It has heard a member of a later generation.
     pub met_descendant: bool,

@@ -6,15 +6,15 @@
 use mako_raft::ids::{Level, MemberId};
 use mako_raft::replica::output::{Role, Status};
 use mako_raft::types::assessment::Shortfall;
+use mako_raft::types::lineage::introduction::BootstrapMode;
 use mako_raft::types::members::MemberChange;
 use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
 
 use super::completeness::has_complete_database;
 use super::durability::disk_rebuilds_through;
 use super::excuses::promise_of;
-use crate::sim::plan::Feature;
 use crate::sim::process::Process;
-use crate::sim::world::files::{lists, voters_in};
+use crate::sim::world::files::voters_in;
 use crate::sim::world::{LifeId, MachineId, Software, World};
 
 /// Whether the process may crash, which loses its memory unless all Raft logs are on disk.
@@ -280,29 +280,13 @@ pub fn blank_voters(world: &World, shard: usize, lost: Option<LifeId>) -> Vec<Ma
     world.voters(shard).into_iter().filter(is_blank).collect()
 }
 
-/// Whether, without `lost`, the blank voters could bootstrap a second lineage while they cannot
-/// reach the first.
+/// Whether, without `lost`, a file would list only blank voters, which could then bootstrap a second
+/// lineage.
 pub fn may_bootstrap(world: &World, lost: &Process) -> bool {
     let blank = blank_voters(world, lost.shard, Some(lost.id));
-    // While the number of voters in the files changes, a process bootstraps only with all of them.
-    let is_bound = |id: &MachineId| {
-        let machine = &world.machines[*id];
-        machine
-            .file
-            .iter()
-            .zip(&machine.former)
-            .any(|(new, old)| new.members.len() != old.members.len())
-    };
-    let free: Vec<MachineId> = blank.iter().copied().filter(|it| !is_bound(it)).collect();
-    let own = free
-        .iter()
-        .map(|&it| &world.machines[it])
-        .flat_map(|it| it.file.iter().chain(&it.storage.table));
-    let mut tables = own.chain([&world.shard_of(lost).table]);
-    let is_automatic = !world.cx.plan.has(Feature::ManualBootstrap);
+    let is_automatic = |&&id: &&MachineId| world.bootstrap_mode(id) == BootstrapMode::Auto;
+    let machines = blank.iter().filter(is_automatic).map(|&it| &world.machines[it]);
+    let mut tables = machines.flat_map(|it| it.file.iter().chain(&it.storage.table));
     blank.len() == world.voters(lost.shard).len()
-        || is_automatic
-            && tables.any(|it| {
-                free.iter().filter(|&&id| lists(it, id)).count() > voters_in(it).count() / 2
-            })
+        || tables.any(|it| voters_in(it).all(|voter| blank.contains(&voter)))
 }

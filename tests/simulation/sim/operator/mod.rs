@@ -23,6 +23,7 @@ use mako_raft::ids::Level;
 use mako_raft::replica::output::Role;
 use mako_raft::replica::Replica;
 use mako_raft::types::digest::{CheckProgress, CheckVerdict, Comparison};
+use mako_raft::types::lineage::introduction::BootstrapMode;
 use mako_raft::types::members::Verdict;
 use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
 
@@ -54,6 +55,7 @@ pub fn deploy(world: &mut World) -> Checked {
         let delay_us = world.cx.random.within(0, longest_us);
         world.start_after(delay_us, machine);
     }
+    create(world);
     world.every(POLL_US, |world| {
         world.shards().for_each(|shard| tend(world, shard));
         true
@@ -76,15 +78,33 @@ pub fn deploy(world: &mut World) -> Checked {
     Ok(())
 }
 
+/// Repeats `mako-raft init` for each shard that needs it, until that shard has had a leader.
+pub fn create(world: &mut World) {
+    let is_new = |world: &World, shard: usize| {
+        world.cx.shards[shard].history.lineages().all(|it| !it.has_led)
+    };
+    world.every(POLL_US, move |world| {
+        for shard in world.shards() {
+            if is_new(world, shard) && !world.cx.shards[shard].is_recovering {
+                initialize_if_needed(world, shard);
+            }
+        }
+        world.shards().any(|shard| is_new(world, shard))
+    });
+}
+
+/// Gives `mako-raft init` to the first running voter that would wait for it.
+pub fn initialize_if_needed(world: &mut World, shard: usize) {
+    let waits = |&it: &MachineId| {
+        world.bootstrap_mode(it) == BootstrapMode::Manual && world.awake(it).is_some()
+    };
+    if let Some(machine) = world.voters(shard).into_iter().find(waits) {
+        initialize(world, machine);
+    }
+}
+
 /// What the operator does whenever the status asks for it.
 fn tend(world: &mut World, number: usize) {
-    let shard = &world.cx.shards[number];
-    if shard.log.newest().is_none()
-        && world.cx.plan.has(Feature::ManualBootstrap)
-        && !shard.is_recovering
-    {
-        initialize(world, shard.members[0]);
-    }
     let shard = &world.cx.shards[number];
     if world.is_operator_away || shard.is_recovering || !shard.is_tolerated {
         return;
@@ -376,7 +396,7 @@ pub fn force(world: &mut World, machine: MachineId) -> bool {
 
 /// `mako-raft init`. Returns whether the command has ended.
 pub fn initialize(world: &mut World, machine: MachineId) -> bool {
-    if !world.awake(machine).is_some_and(|it| it.inquires) {
+    if !world.awake(machine).is_some_and(|it| it.software.knows_inquiries()) {
         return false;
     }
     let (shard, now) = (world.machines[machine].shard, world.now());

@@ -189,7 +189,10 @@ table! {
         Discovery "discovery" => often(900)
             .rule(|it| always_if(it.has_any(&[Cluster, Careless])).or(only_if(!it.has(FirstRelease)))),
         Name "name" => often(350).rule(|it| only_if(it.has(Discovery))),
+        /// Processes in memory wait for `mako-raft init` too.
         ManualBootstrap "manual-bootstrap" => often(200).rule(|it| only_if(it.has(Discovery))),
+        /// Processes on disk do not wait for it.
+        AutoBootstrap "auto-bootstrap" => often(250).rule(|it| only_if(!it.has(ManualBootstrap))),
         /// Any process is the designated one, or none.
         AnyDesignated "any-designated" => often(700).rule(|it| only_if(!it.has(Discovery)))
             .apply(|plan, random| {

@@ -44,6 +44,17 @@ impl World {
         }
     }
 
+    /// `raft.bootstrap`, or its default.
+    pub fn bootstrap_mode(&self, id: MachineId) -> BootstrapMode {
+        let (machine, plan) = (&self.machines[id], &self.cx.plan);
+        let is_manual = plan.has(Feature::ManualBootstrap)
+            || machine.has_disk && !plan.has(Feature::AutoBootstrap);
+        match is_manual && machine.software.knows_inquiries() {
+            true => BootstrapMode::Manual,
+            false => BootstrapMode::Auto,
+        }
+    }
+
     /// Some promises hold only once every replica has been upgraded beyond 0.4.0.
     pub fn has_earlier_release(&self) -> bool {
         let members = self.shards().flat_map(|shard| self.members(shard));
@@ -163,17 +174,14 @@ impl World {
         me: ProcessId,
         clock: &Clock,
     ) -> ReplicaConfig {
-        let (machine, now) = (&self.machines[id], self.now());
+        let (machine, now, bootstrap) = (&self.machines[id], self.now(), self.bootstrap_mode(id));
         let (plan, random) = (&self.cx.plan, &mut self.cx.random);
         let voters = ids(table, true);
         let designated =
             plan.designated.map(|it| if voters.contains(&it) { it } else { voters[0] });
         let preferred = if plan.preferred == plan.designated { designated } else { plan.preferred };
         let start = StartConfig {
-            bootstrap: match plan.has(Feature::ManualBootstrap) {
-                true => BootstrapMode::Manual,
-                false => BootstrapMode::Auto,
-            },
+            bootstrap,
             inquires: true,
             unix_ms: Some(now / 1_000 + machine.clock_offset_ms),
             record: machine.storage.record,
@@ -217,7 +225,9 @@ impl World {
             cluster: (plan.shards > 1).then(place),
             start: match inquires {
                 true => start,
-                false => StartConfig { history: start.history, ..StartConfig::default() },
+                false => {
+                    StartConfig { bootstrap, history: start.history, ..StartConfig::default() }
+                }
             },
             timing: plan.timing.clone(),
             limits: plan.limits.clone(),

@@ -47,7 +47,12 @@ impl Cluster {
         let ports = shard_file::Ports::claim(partitions)?;
         let (file, text) = (scratch.path().join("shard.yml"), shard_file::text(&ports, settings));
         std::fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
-        let start = |name| ReplicaProcess::start(command(&file, name), name, scratch.path());
+        let start = |name| {
+            let mut command = command(&file, name);
+            // The directories are always new, and the replicas may have no control socket for `init`.
+            command.env("MAKO_RAFT_BOOTSTRAP", "auto");
+            ReplicaProcess::start(command, name, scratch.path())
+        };
         let replicas = PROCESSES.into_iter().map(start).collect::<Result<_, _>>()?;
         Ok(Self { replicas, scratch, _ports: ports })
     }

@@ -156,7 +156,7 @@ impl Shard {
             .env("MAKO_RAFT_CONTROL_SOCKET", "off")
             .envs(setup.environment.iter().copied());
         if setup.durable {
-            command.arg("-r").arg(file("data"));
+            command.arg("-r").arg(file("data")).env("MAKO_RAFT_BOOTSTRAP", "auto");
         }
         if setup.program == Program::Production {
             command.env("WAN_PRODUCTION_HOST", "1");

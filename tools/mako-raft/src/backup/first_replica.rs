@@ -80,7 +80,7 @@ impl FirstReplica {
             text += &format!(
                 "Start {} with empty data directories{files}.\n{}",
                 others.map(|other| other.name.as_str()).collect::<Vec<_>>().join(", "),
-                crate::bootstrap::start_order(self.settings().bootstrap, name)
+                crate::bootstrap::START_ORDER
             );
         }
         text
@@ -137,7 +137,7 @@ fn check_saved_table(
     let conflict = new.staying().filter(|member| member.name != first).find_map(|member| {
         let name = &member.name;
         match saved.named(name) {
-            None if others.settings.bootstrap == BootstrapMode::Manual => None,
+            None if others.settings.bootstrap_mode() == BootstrapMode::Manual => None,
             None => Some(format!("keep {name} from starting without raft.bootstrap: manual")),
             Some(_) if saved.shard != new.shard => Some(format!("give {name} another shard id")),
             Some(old) if old.id != member.id => Some(format!("give {name} another process id")),

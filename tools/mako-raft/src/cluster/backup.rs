@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use bytes::Buf as _;
 use mako_raft::backup::{Freshness, Output as _};
+use mako_raft::config::description::shell_word;
 use mako_raft::helper::status::human_age;
 use mako_raft::types::cluster::Place;
 
@@ -198,14 +199,6 @@ fn incomplete(
         shell_word(&cluster.file),
         shell_word(&arguments.output.to_string_lossy())
     ))
-}
-
-fn shell_word(path: &str) -> String {
-    let path = if path.starts_with('-') { format!("./{path}") } else { path.to_owned() };
-    if path.bytes().all(|it| it.is_ascii_alphanumeric() || b"/._-".contains(&it)) {
-        return path;
-    }
-    format!("'{}'", path.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

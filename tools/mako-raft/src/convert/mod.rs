@@ -147,7 +147,7 @@ fn described(replica: &Replica, place: &Place, summary: &Summary) -> String {
         text += &format!(
             "Start {}, each with an empty data directory: move the former ones away.\n{}",
             others.join(", "),
-            crate::bootstrap::start_order(replica.bootstrap, name)
+            crate::bootstrap::START_ORDER
         );
     }
     text

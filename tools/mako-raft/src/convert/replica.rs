@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use mako_raft::config::settings::BootstrapMode;
 use mako_raft::config::topology::GroupLayout;
 use mako_raft::config::{self, Topology};
 use mako_raft::ids::{name_processes, GroupId, PartitionId, ProcessId};
@@ -17,7 +16,6 @@ pub struct Replica {
     pub group: GroupLayout,
     /// As it was given.
     pub data_dir: PathBuf,
-    pub bootstrap: BootstrapMode,
     moved_from: Option<MovedFrom>,
 }
 
@@ -56,7 +54,7 @@ impl Replica {
         let data_dir = data_dir.ok_or_else(|| {
             wrong("no data directory: give -r DIR, or set raft.data_dir".to_owned())
         })?;
-        Ok(Self { bootstrap: loaded.settings.bootstrap, topology, group, data_dir, moved_from })
+        Ok(Self { topology, group, data_dir, moved_from })
     }
 
     /// This process.

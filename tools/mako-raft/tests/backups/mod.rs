@@ -11,14 +11,14 @@ use std::time::{Duration, SystemTime};
 use harness::process;
 use harness::wait::wait_until;
 
-use crate::replicas::{self, first_segment, Replica, Shard, PROCESSES};
+use crate::replicas::{self, first_segment, Replica, Shard};
 
 #[test]
 fn a_restore_uses_the_segment_size_of_the_replica() {
     replicas::be_one_if_told();
     let shard = Shard::new();
     shard.set("log_disk_bytes: 16 MiB");
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     let backup = shard.argument("backup");
     shard.once(0, &["status", "--wait", "30"], &[]);
     shard.once(0, &["backup", "-P", "p1", "-o", &backup], &[]);
@@ -32,7 +32,7 @@ fn a_restore_uses_the_segment_size_of_the_replica() {
 fn a_backup_into_a_directory_that_cannot_be_listed_succeeds() {
     replicas::be_one_if_told();
     let shard = Shard::new();
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     shard.until(0, &["backup", "-P", "p1", "-o", "-"], &[]);
     let (directory, backup) = (shard.argument("drop-box"), shard.argument("drop-box/backup"));
     let set_mode =
@@ -62,7 +62,7 @@ fn shard_without(removed: &str) -> (Shard, [Replica; 3]) {
     replicas::be_one_if_told();
     let shard = Shard::new();
     shard.set("log_disk_bytes: 8 MiB");
-    let running = PROCESSES.map(|process| shard.start(process));
+    let running = shard.create();
     shard.once(0, &["status", "--wait", "30"], &[]);
     shard.until(0, &["member", "remove", removed], &[]);
     let files = [shard.argument(removed) + "/members.yml"];
@@ -92,7 +92,7 @@ fn a_backup_of_a_stopped_replica_gives_the_age_of_its_log() {
     replicas::be_one_if_told();
     let shard = Shard::new();
     shard.set("log_disk_bytes: 8 MiB");
-    let running = PROCESSES.map(|process| shard.start(process));
+    let running = shard.create();
     shard.until(0, &["backup", "-P", "p1", "-o", "-"], &[]);
     drop(running);
     let segment = fs::File::open(first_segment(&shard.path("p1"))).unwrap();

@@ -7,7 +7,7 @@ use std::process::Command;
 use harness::wait::eventually;
 use mako_raft::backup::Reader;
 
-use crate::replicas::{self, outcome, Shard, PROCESSES};
+use crate::replicas::{self, outcome, Shard};
 
 /// The script under "Schedule backups" in the manual, with the paths of this shard.
 fn daily_backup(shard: &Shard) -> Command {
@@ -43,7 +43,7 @@ fn the_daily_backup_fails_on_a_follower_that_is_cut_off_and_keeps_its_file() {
     replicas::be_one_if_told();
     let shard = Shard::new();
     fs::create_dir(shard.path("backups")).unwrap();
-    let [leader, other, follower] = PROCESSES.map(|process| shard.start(process));
+    let [leader, other, follower] = shard.create();
     shard.once(0, &["status", "--wait", "30"], &[]);
 
     // The majority commits logs that p2 never receives.

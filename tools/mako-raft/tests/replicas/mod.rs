@@ -115,6 +115,19 @@ impl Shard {
         )
     }
 
+    /// Starts each of [`PROCESSES`], and creates the shard.
+    #[track_caller]
+    pub fn create(&self) -> [Replica; 3] {
+        let replicas = PROCESSES.map(|process| self.start(process));
+        self.init();
+        replicas
+    }
+
+    #[track_caller]
+    pub fn init(&self) {
+        self.once(0, &["init"], &["Created the shard."]);
+    }
+
     pub fn tool(&self, words: &[&str]) -> Command {
         let mut command = tool();
         command.args(words).env("XDG_RUNTIME_DIR", self.place.path());

@@ -26,7 +26,7 @@ fn only_a_listed_operator_gives_commands_whatever_the_status_port_speaks() {
     {
         let shard = shard(&format!("    status: {mode}\n    operators: [ops, p2]\n"));
         shard.once(0, &["certs", "--operator", "former"], &["operator-ops.pem"]);
-        let _running = PROCESSES.map(|process| shard.start(process));
+        let _running = shard.create();
         shard.until(0, &["status", "--operator", "ops"], &[]);
         assert_eq!(post(&shard, "https", Some("operator-ops")), "200", "{mode}");
         for other in ["operator-former", "p2", "client"] {
@@ -88,7 +88,7 @@ fn without_the_setting_an_operators_certificate_opens_nothing() {
     replicas::be_one_if_told();
     let shard = shard("    status: mutual\n");
     shard.once(0, &["certs", "--operator", "ops"], &[]);
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     shard.until(0, &["status"], &[]);
     assert_eq!(post(&shard, "https", Some("operator-ops")), "405");
     for extension in ["pem", "key"] {
@@ -105,6 +105,7 @@ fn a_single_shard_is_operated_and_backed_up_without_control_sockets() {
     let shard = shard("    operators: ops\n  control_socket: off\n");
     shard.once(0, &["certs"], &[]);
     let _running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["--operator", "ops", "init"], &["Created the shard."]);
     shard.until(0, &["status"], &["Last backup: none"]);
     shard.once(0, &["--operator", "ops", "transfer", "--to", "p1"], &["p1 is now the leader"]);
     shard.once(2, &["--operator", "ops", "drain"], &["-P"]);
@@ -122,6 +123,7 @@ fn an_operator_for_backups_keeps_an_archive_and_gives_no_other_command() {
     shard.once(0, &["certs"], &["operator-vault.pem"]);
     assert!(check(&shard, &[]).unwrap().contains("operators for backups only: vault"));
     let _running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["--operator", "ops", "init"], &["Created the shard."]);
     let _archiver = crate::archive::start_archiver(&shard, &["--operator", "vault"]);
     shard.until(0, &["--operator", "vault", "status"], &[" ago."]);
     shard.once(0, &["--operator", "vault", "backup", "-o", &shard.argument("backup")], &[]);

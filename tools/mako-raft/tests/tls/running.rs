@@ -32,7 +32,7 @@ fn replicas_and_s_client_work_with_the_certificates_of_openssl() {
     for (name, key) in PROCESSES.into_iter().zip(keys) {
         issue(&shard, (name, "ca"), key, &format!("subjectAltName=DNS:{name},IP:{host}"));
     }
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     shard.until(0, &["status", "--json"], &["\"encrypted\":true", "\"mode\":\"required\""]);
 
     // With -ign_eof it waits for the replica's verdict on its certificate.
@@ -62,7 +62,7 @@ fn a_mutual_status_port_answers_only_clients_with_a_certificate() {
     replicas::be_one_if_told();
     let shard = shard("    status: mutual\n");
     shard.until(0, &["certs"], &[]);
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = shard.create();
     // Without the control sockets, which the command would use if HTTPS failed.
     shard.until(0, &["status"], &[]);
     std::fs::remove_dir_all(shard.place.path().join("mako-raft")).unwrap();
@@ -82,7 +82,7 @@ fn a_mutual_status_port_answers_only_clients_with_a_certificate() {
 #[test]
 fn replicas_certificates_and_the_command_agree_on_an_address_in_any_spelling() {
     replicas::be_one_if_told();
-    let shard = shard("    status: on\n  control_socket: off\n");
+    let shard = shard("    status: on\n  control_socket: off\n  bootstrap: auto\n");
     let page = shard.page("p1");
     let host = page.trim_start_matches("http://").split(':').next().unwrap();
     let number = host.parse::<std::net::Ipv4Addr>().unwrap().to_bits();
@@ -96,6 +96,6 @@ fn replicas_certificates_and_the_command_agree_on_an_address_in_any_spelling() {
     for name in ["p1", "p2"] {
         issue(&shard, (name, "ca"), P256, &format!("subjectAltName=IP:{host}"));
     }
-    let _running = PROCESSES.map(|process| shard.start(process));
+    let _running = crate::replicas::PROCESSES.map(|process| shard.start(process));
     shard.until(0, &["status"], &["p1         follower", "p2         follower"]);
 }

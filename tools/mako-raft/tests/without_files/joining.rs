@@ -40,7 +40,7 @@ fn a_new_process_inherits_the_name_and_needs_a_data_directory() {
     let read = || config::from_files(&[layout.path("b.yml").display().to_string()], "b").unwrap();
     let refused = Shard::start(read(), Arc::new(Text::default())).err();
     assert!(matches!(&refused, Some(Error::Invalid(why)) if why.contains("raft.data_dir")));
-    assert_eq!(read().settings.bootstrap, BootstrapMode::Manual);
+    assert_eq!(read().settings.bootstrap, Some(BootstrapMode::Manual));
     until(&layout, 0, "config check b.yml", "which this process lacks");
     let mut file = std::fs::File::options().append(true).open(layout.path("b.yml")).unwrap();
     writeln!(file, "raft: {{data_dir: {}}}", layout.path("b").display()).unwrap();

@@ -97,6 +97,7 @@ fn a_replica_creates_its_socket_and_its_optional_files_again() {
     let builder = Builder::new("a").member("a", &format!("{}:7001", layout.host));
     let socket = layout.path("socket").display().to_string();
     let _a = start(builder.data_dir(layout.path("a")).set("control_socket", &socket));
+    until(&layout, 0, "init -f a", "Created the shard");
     until(&layout, 0, "status -f a", "Last backup: none");
     until(&layout, 0, "backup -f a -o backup", "Wrote a backup");
     let files = ["socket", "a/DESCRIPTION", "a/LAST_BACKUP"].map(|name| layout.path(name));

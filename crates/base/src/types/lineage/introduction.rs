@@ -18,7 +18,7 @@ use crate::types::status::words;
 /// `raft.bootstrap`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum BootstrapMode {
-    /// An empty majority creates the shard, unless there is evidence that it exists.
+    /// The voters create the shard once all of them are connected and empty.
     #[default]
     Auto,
     /// Only `mako-raft init` creates the shard.

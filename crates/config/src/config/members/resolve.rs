@@ -79,7 +79,7 @@ pub fn resolve(
     };
     // The lineage that has removed this process may be gone, and the files cannot start another.
     let may_ask_again =
-        is_process && !is_durable && files.settings.bootstrap == BootstrapMode::Manual;
+        is_process && !is_durable && files.settings.bootstrap == Some(BootstrapMode::Manual);
     let name = files.arguments.process.clone();
     let applies = |Saved { table, shard_name, .. }: &Saved| match table.is_seed() {
         // It was saved only to override other files.

@@ -103,15 +103,15 @@ pub const KEYS: &[Key] = &[
     },
     Key {
         name: "bootstrap",
-        default: "auto",
+        default: "",
         about: "Whether empty voters [create the shard](deployment.md#create-a-shard) by themselves, or wait for `mako-raft \
-                init`.",
+                init`. By default, a process waits if it has a data directory.",
         kind: Kind::Bootstrap,
     },
     Key {
         name: "form_wait_ms",
         default: "5000",
-        about: "How long the other processes wait after they start, so that the designated process can bootstrap the shard and \
+        about: "How long the other processes wait once all voters have started, so that the designated process can bootstrap the shard and \
                 become its first leader.",
         kind: Kind::Time { min: 0, max: HOUR_MS, field: |settings| &mut settings.form_wait_ms },
     },

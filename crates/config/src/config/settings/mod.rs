@@ -62,8 +62,8 @@ pub struct Settings {
     pub fast_failover: bool,
     /// How entries and snapshots are compressed for peers.
     pub compression: Compression,
-    /// What creates the shard.
-    pub bootstrap: BootstrapMode,
+    /// What creates the shard, if the key is given; see [`Self::bootstrap_mode`].
+    pub bootstrap: Option<BootstrapMode>,
     /// How long others leave the designated process the first move.
     pub form_wait_ms: u64,
     /// A member not heard for so long is said to be missing, and the log in memory is not kept for it.
@@ -295,7 +295,7 @@ impl Default for Settings {
             state_dir: None,
             spill_bytes: 0,
             data_dir: None,
-            bootstrap: BootstrapMode::Auto,
+            bootstrap: None,
             durability: Durability::Fsync,
             asks_for_disk: false,
             listen: Vec::new(),
@@ -321,6 +321,13 @@ impl Settings {
     /// The operators who may give at least some commands.
     pub fn all_operators(&self) -> impl Iterator<Item = &String> {
         self.backup_operators.iter().chain(&self.operators)
+    }
+
+    /// `bootstrap` or its default. A process with a data directory waits for a command, because a
+    /// wrong path or a missing volume makes every voter look empty.
+    pub fn bootstrap_mode(&self) -> BootstrapMode {
+        let default = if self.data_dir.is_some() { BootstrapMode::Manual } else { BootstrapMode::Auto };
+        self.bootstrap.unwrap_or(default)
     }
 
     /// `link_bytes_per_s`, unless it has its highest value, which means no limit.

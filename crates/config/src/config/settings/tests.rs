@@ -57,7 +57,7 @@ fn the_defaults_are_those_of_the_contract() {
         state_dir: None,
         spill_bytes: 16 << 30,
         data_dir: None,
-        bootstrap: super::BootstrapMode::Auto,
+        bootstrap: None,
         durability: Durability::Fsync,
         asks_for_disk: false,
         tls: super::TlsSettings::default(),
@@ -124,7 +124,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         state_dir: Some(PathBuf::from("/state")),
         spill_bytes: 0,
         data_dir: Some(PathBuf::from("/var/lib/a shard")),
-        bootstrap: super::BootstrapMode::Manual,
+        bootstrap: Some(super::BootstrapMode::Manual),
         durability: Durability::Os,
         asks_for_disk: true,
         tls: super::TlsSettings {
@@ -148,6 +148,15 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         level_max: Level(0),
     };
     assert_eq!(read(text), expected);
+}
+
+#[test]
+fn a_data_directory_makes_the_bootstrap_manual_by_default() {
+    use super::BootstrapMode::{Auto, Manual};
+    assert_eq!(read("  tick_ms: 5\n").bootstrap_mode(), Auto);
+    assert_eq!(read("  data_dir: /data\n").bootstrap_mode(), Manual);
+    assert_eq!(read("  data_dir: /data\n  bootstrap: auto\n").bootstrap_mode(), Auto);
+    assert_eq!(with("  tick_ms: 5\n").load(&["-r", "/data"]).unwrap().settings.bootstrap_mode(), Manual);
 }
 
 #[test]

@@ -86,8 +86,9 @@ pub(super) fn set(
         }
         Kind::Bootstrap => {
             settings.bootstrap = match word(node).as_deref() {
-                Some("auto") => BootstrapMode::Auto,
-                Some("manual") => BootstrapMode::Manual,
+                _ if matches!(node.value, Value::Null) => None,
+                Some("auto") => Some(BootstrapMode::Auto),
+                Some("manual") => Some(BootstrapMode::Manual),
                 _ => return Err(refused()),
             }
         }

@@ -1,8 +1,8 @@
 //! Decides when a process without a lineage proposes one, and when it helps another to.
 //!
-//! A process that knows of an existing lineage does neither, until every voter has said that it
-//! has none. Otherwise a minority that restarts behind a partition could bootstrap a second shard.
-//! It also waits for the operator if `raft.bootstrap` says so, or if a lineage may exist unseen.
+//! A shard is created only while every voter is present and empty, because an absent voter may hold
+//! its data. A process also waits for the operator if `raft.bootstrap` says so, or if a lineage may
+//! exist on processes that its files do not list.
 
 use std::collections::BTreeSet;
 
@@ -11,23 +11,18 @@ use rand::Rng;
 use crate::ids::{ProcessId, Time};
 use crate::replica::membership::View;
 use crate::replica::message::{PeerMessage, Standing};
-use crate::types::lineage::introduction::{BootstrapMode, Mandate, Presence};
+use crate::types::lineage::introduction::{BootstrapMode, Mandate};
 
 use super::evidence;
 use super::forming::{Forming, Progress, Unformed};
 
-/// With a majority connected, the designated process waits this long for the rest. At a normal
-/// start all voters then are members from the first entry on.
-const GATHER_MS: u64 = 150;
-/// A Paxos round without a majority is repeated after one to two times this.
+/// A Paxos round without a result is repeated after one to two times this.
 const ROUND_MS: u64 = 150;
 /// A round needs two round trips. On a slow network it gets this many instead of [`ROUND_MS`].
 const ROUND_TRIPS: u64 = 3;
-/// After this many times `form_wait_ms`, the others no longer wait for a connected designated process.
-const PATIENCE_WAITS: u64 = 3;
 /// `mako-raft init` lapses if it is not repeated within this time.
 const INIT_MS: u64 = 2_000;
-/// After `mako-raft init`, the others wait this long for a connected designated process.
+/// After `mako-raft init`, the others wait this long for the designated process.
 const INIT_PATIENCE_MS: u64 = 1_500;
 
 /// A process that has dialled this one, and is not in its files, introduces itself within this time.
@@ -73,12 +68,10 @@ pub enum Obstacle {
     Stranger,
     /// At the address of this peer runs a member of a shard with other files or another name.
     OtherShard(ProcessId),
-    /// This voter may be running, and has not reported its lineage.
+    /// This voter has connected from another machine, and its listed address has not answered.
     Unanswered(ProcessId),
-    /// A majority is not enough this time.
-    AllVoters,
-    /// Too few voters are connected, or they have not agreed yet.
-    Majority,
+    /// Not all voters are connected, or they have not agreed yet.
+    Voters,
 }
 
 /// The state of a process that belongs to no lineage. It is dropped when the process joins one.
@@ -88,16 +81,13 @@ pub struct Bootstrap {
     members_met: BTreeSet<ProcessId>,
     /// The survivor that `raft.restore` names.
     survivor: Option<ProcessId>,
-    /// Since when a majority of the voters has been connected and without a lineage.
-    majority_since: Option<Time>,
+    /// Since when all voters have been connected and without a lineage.
+    complete_since: Option<Time>,
     round_began: Time,
     /// How long the round may take on a fast network.
     round_ms: u64,
-    needs_all: bool,
     /// As this process has last announced it.
     reaches_voter: bool,
-    /// When the designated process was last connected.
-    designated_seen: Option<Time>,
     /// When the operator gave `mako-raft init` to this process, and when that lapses.
     init: Option<(Time, Time)>,
     /// When the same command to another process lapses.
@@ -115,15 +105,13 @@ impl Bootstrap {
         let members =
             view.peers.connected().filter(|(_, it)| it.standing.as_ref().is_some_and(has_lineage));
         Self {
-            paxos: Forming::new(config.me, config.founders(), config.founding_quorum()),
+            paxos: Forming::new(config.me, config.founders()),
             members_met: members.map(|(process, _)| process).collect(),
             survivor: config.restore.as_ref().map(|command| command.survivor),
-            majority_since: None,
+            complete_since: None,
             round_began: view.now,
             round_ms: 0,
-            needs_all: config.forms_with_all(),
             reaches_voter: false,
-            designated_seen: None,
             init: None,
             peers_init_end: None,
             stranger_seen: None,
@@ -160,21 +148,13 @@ impl Bootstrap {
         std::mem::replace(&mut self.reaches_voter, reaches) != reaches
     }
 
-    pub fn has_majority(&self, view: &View) -> bool {
-        self.paxos.has_majority(&unformed(view))
+    /// Every voter is connected and has no lineage.
+    pub fn has_all_voters(&self, view: &View) -> bool {
+        self.paxos.all_unformed(&unformed(view))
     }
 
     pub fn obstacle(&self, view: &View) -> Obstacle {
-        let quorum = if self.needs_all { Obstacle::AllVoters } else { Obstacle::Majority };
-        match self.objection(&unformed(view), view) {
-            // Until its inquiry has ended, the voter is merely missing.
-            Some(Obstacle::Unanswered(voter))
-                if view.contacts.presence(voter).is_none() && !self.has_majority(view) =>
-            {
-                quorum
-            }
-            objection => objection.unwrap_or(quorum),
-        }
+        self.objection(&unformed(view), view).unwrap_or(Obstacle::Voters)
     }
 
     /// The operator asks for a new shard. Returns false for a repetition.
@@ -198,15 +178,6 @@ impl Bootstrap {
         }
     }
 
-    /// The mandate of a lineage that another process has just decided.
-    pub fn present_mandate(&self, view: &View) -> Mandate {
-        if self.is_commanded(view.now) || view.config.start.bootstrap == BootstrapMode::Manual {
-            Mandate::Commanded
-        } else {
-            Mandate::Automatic
-        }
-    }
-
     fn is_commanded(&self, now: Time) -> bool {
         self.has_init(now) || self.peers_init_end.is_some_and(|end| now < end)
     }
@@ -223,7 +194,7 @@ impl Bootstrap {
 
     /// A new member table is in effect.
     pub fn members_changed(&mut self, view: &View) {
-        self.paxos.set_voters(view.config.founders(), view.config.founding_quorum());
+        self.paxos.set_voters(view.config.founders());
         self.members_met.retain(|&process| view.peers.get(process).is_some());
     }
 
@@ -241,12 +212,8 @@ impl Bootstrap {
     /// Starts a round if one is due.
     pub fn tick(&mut self, view: &View, rng: &mut impl Rng) -> Progress {
         let unformed = unformed(view);
-        let designated = view.config.designated.and_then(|process| view.peers.get(process));
-        if designated.is_some_and(|peer| peer.run.is_some()) {
-            self.designated_seen = Some(view.now);
-        }
-        let has_majority = self.paxos.has_majority(&unformed);
-        self.majority_since = has_majority.then(|| self.majority_since.unwrap_or(view.now));
+        let is_complete = self.paxos.all_unformed(&unformed);
+        self.complete_since = is_complete.then(|| self.complete_since.unwrap_or(view.now));
         let round_ms = self.round_ms * view.at_least_round_trips(ROUND_TRIPS, ROUND_MS) / ROUND_MS;
         let is_due =
             view.ms_since(self.round_began) >= round_ms && self.may_propose(&unformed, view);
@@ -255,25 +222,25 @@ impl Bootstrap {
         }
         let lineage_id = rng.r#gen();
         (self.round_began, self.round_ms) = (view.now, ROUND_MS + rng.r#gen::<u64>() % ROUND_MS);
-        let progress = self.paxos.propose(&unformed, lineage_id);
-        self.needs_all |= progress.waits_for_all;
-        progress
+        self.paxos.propose(&unformed, lineage_id)
     }
 
     /// A Paxos message.
     pub fn on_message(&mut self, from: ProcessId, message: PeerMessage, view: &View) -> Progress {
         let unformed = unformed(view);
-        // A proposer that has met nobody must not get its majority while a member may be alive.
+        // A proposer that has met nobody must not succeed while a member may be alive.
         let is_request = matches!(message, PeerMessage::Prepare(_) | PeerMessage::Accept(..));
         let refuses = is_request && self.objection(&unformed, view).is_some();
-        let lacks_voters = view.config.forms_with_all() && !self.paxos.all_unformed(&unformed);
-        if refuses || lacks_voters || !unformed.contains_key(&view.config.me) {
+        if refuses || !unformed.contains_key(&view.config.me) {
             return Progress::default();
         }
         let reply = |message| Progress { messages: vec![(from, message)], ..Progress::default() };
-        let progress = match message {
+        match message {
             PeerMessage::Prepare(ballot) => reply(self.paxos.on_prepare(ballot)),
-            PeerMessage::Accept(ballot, lineage) => reply(self.paxos.on_accept(ballot, lineage)),
+            // Release 0.7.0 proposes with a majority, and other files may list fewer voters.
+            PeerMessage::Accept(ballot, lineage) if self.paxos.names_all_voters(&lineage) => {
+                reply(self.paxos.on_accept(ballot, lineage))
+            }
             PeerMessage::Promise(ballot, accepted) => {
                 self.paxos.on_promise(from, ballot, accepted, &unformed)
             }
@@ -283,9 +250,7 @@ impl Bootstrap {
                 Progress::default()
             }
             _ => Progress::default(),
-        };
-        self.needs_all |= progress.waits_for_all;
-        progress
+        }
     }
 
     /// Why this process neither proposes nor helps a bootstrap.
@@ -303,17 +268,22 @@ impl Bootstrap {
         if let Some(peer) = other_shard {
             return Some(Obstacle::OtherShard(peer));
         }
-        let begins_empty = !view.config.durable && self.paxos.all_unformed(unformed);
-        let overridden: &[Presence] = match view.config.start.bootstrap {
-            _ if self.is_commanded(view.now) => &[Presence::Silent, Presence::OtherFiles],
-            BootstrapMode::Manual => return Some(Obstacle::Init),
-            _ if view.registry.has_seen_table() && !begins_empty => return Some(Obstacle::Table),
-            _ if self.stranger_seen.is_some_and(|at| view.ms_since(at) < STRANGER_MS) => {
-                return Some(Obstacle::Stranger)
+        if !self.is_commanded(view.now) {
+            if view.config.start.bootstrap == BootstrapMode::Manual {
+                return Some(Obstacle::Init);
             }
-            BootstrapMode::Auto => &[],
-        };
-        evidence::unanswered_voter(view, overridden).map(Obstacle::Unanswered)
+            // A shard in memory begins empty whenever all of its processes have stopped.
+            if view.registry.has_seen_table() && view.config.durable {
+                return Some(Obstacle::Table);
+            }
+            if self.stranger_seen.is_some_and(|at| view.ms_since(at) < STRANGER_MS) {
+                return Some(Obstacle::Stranger);
+            }
+        }
+        if !self.paxos.all_unformed(unformed) {
+            return None;
+        }
+        evidence::unanswered_voter(view, &[]).map(Obstacle::Unanswered)
     }
 
     /// `raft.restore` names a lineage, or one has been met and not every voter has denied having it.
@@ -323,33 +293,23 @@ impl Bootstrap {
     }
 
     fn may_propose(&self, unformed: &Unformed, view: &View) -> bool {
-        let Some(since) = self.majority_since.filter(|_| self.objection(unformed, view).is_none())
-        else {
+        let Some(since) = self.complete_since else { return false };
+        if self.objection(unformed, view).is_some() {
             return false;
-        };
-        let (config, wait_ms) = (view.config, view.config.timing.form_wait_ms);
-        // The designated process hears of the command, and should be the first leader if it runs.
+        }
+        let config = view.config;
+        let is_designated = config.designated == Some(config.me);
+        if is_designated && config.campaign_at_start {
+            return true;
+        }
+        // The designated process hears of the command, and should be the first leader.
         if let Some((given, _)) = self.init.filter(|_| self.has_init(view.now)) {
-            let has_designated = config.designated.is_some_and(|it| unformed.contains_key(&it));
-            let wait_ms = if has_designated { INIT_PATIENCE_MS } else { GATHER_MS };
-            if view.ms_since(given.max(since)) >= wait_ms {
-                return true;
-            }
+            let wait_ms = config.designated.map_or(0, |_| INIT_PATIENCE_MS);
+            return view.ms_since(given.max(since)) >= wait_ms;
         }
-        if self.is_commanded(view.now) && config.designated != Some(config.me) {
-            return false;
-        }
-        if !config.campaign_at_start {
-            // Later than all others, but not never: every process may have been told to stand back.
-            return view.ms_since(config.now) >= (PATIENCE_WAITS + 1) * wait_ms;
-        }
-        if config.designated == Some(config.me) {
-            return self.paxos.all_unformed(unformed)
-                || view.ms_since(since) >= view.at_least_round_trips(1, GATHER_MS);
-        }
-        let alone_since = self.designated_seen.unwrap_or(config.now).max(config.now);
-        view.ms_since(alone_since) >= wait_ms
-            || view.ms_since(config.now) >= PATIENCE_WAITS * wait_ms
+        // A process that stands back is the last to propose, because all may have been told to.
+        let waits = if config.campaign_at_start { 1 } else { 2 };
+        !self.is_commanded(view.now) && view.ms_since(since) >= waits * config.timing.form_wait_ms
     }
 }
 
@@ -360,77 +320,68 @@ mod tests {
     use super::*;
     use crate::replica::membership::fixture::{lineage, member, standing, World};
     use crate::replica::message::Ballot;
+    use crate::types::lineage::introduction::Details;
+
+    const BALLOT: Ballot = Ballot { round: 1, process: 1 };
 
     fn proposes(bootstrap: &mut Bootstrap, world: &World) -> bool {
         !bootstrap.tick(&world.view(), &mut StepRng::new(7, 1)).messages.is_empty()
     }
 
-    #[test]
-    fn the_designated_process_waits_briefly_for_the_last_voter() {
-        let mut world = World::new(0);
-        let mut bootstrap = Bootstrap::new(&world.view(), 0);
-        world.connect(1, standing(None));
-        assert!(!proposes(&mut bootstrap, &world));
-        world.pass_ms(GATHER_MS);
-        assert!(proposes(&mut bootstrap, &world));
-        assert!(!proposes(&mut bootstrap, &world), "a round is running");
+    fn answers(bootstrap: &mut Bootstrap, world: &World, message: PeerMessage) -> bool {
+        !bootstrap.on_message(ProcessId(1), message, &world.view()).messages.is_empty()
     }
 
-    #[test]
-    fn the_others_wait_longer_for_a_designated_process_that_is_connected() {
-        for (peer, waits) in [(2, 1), (0, PATIENCE_WAITS)] {
-            let mut world = World::new(1);
-            let mut bootstrap = Bootstrap::new(&world.view(), 0);
-            world.connect(peer, standing(None));
-            world.pass_ms(waits * world.config.timing.form_wait_ms - 1);
-            assert!(!proposes(&mut bootstrap, &world));
-            world.pass_ms(1);
-            assert!(proposes(&mut bootstrap, &world));
-        }
-    }
-
-    /// Process 0 has been connected to the empty process 1 for long enough to propose.
-    fn two_of_three(prepare: impl FnOnce(&mut World)) -> (World, Bootstrap) {
-        let mut world = World::new(0);
-        prepare(&mut world);
-        let mut bootstrap = Bootstrap::new(&world.view(), 0);
-        world.connect(1, standing(None));
-        proposes(&mut bootstrap, &world);
-        world.pass_ms(GATHER_MS);
+    /// Process `me` is connected to these empty processes.
+    fn beside(me: u16, peers: &[u16], mode: BootstrapMode) -> (World, Bootstrap) {
+        let mut world = World::new(me);
+        world.config.start.bootstrap = mode;
+        let bootstrap = Bootstrap::new(&world.view(), 0);
+        peers.iter().for_each(|&peer| world.connect(peer, standing(None)));
         (world, bootstrap)
     }
 
     #[test]
-    fn the_third_voter_must_be_found_absent_and_init_overrides_only_its_silence() {
-        for (presence, expected) in [
-            (None, [false, false]),
-            (Some(Presence::EarlierRelease), [false, false]),
-            (Some(Presence::Silent), [false, true]),
-            (Some(Presence::Absent), [true, true]),
-        ] {
-            let outcome = [false, true].map(|has_init| {
-                let (mut world, mut bootstrap) = two_of_three(|it| it.config.start.inquires = true);
-                world.contacts.tick(&[ProcessId(2)], true, Time(0));
-                if let Some(presence) = presence {
-                    world.contacts.inquiry_ended(ProcessId(2), presence, Time(0));
-                }
-                if has_init {
-                    bootstrap.init(Time(0));
-                }
-                proposes(&mut bootstrap, &world)
-            });
-            assert_eq!(outcome, expected, "{presence:?}");
+    fn neither_time_nor_init_makes_up_for_a_missing_voter() {
+        for mode in [BootstrapMode::Auto, BootstrapMode::Manual] {
+            let (mut world, mut bootstrap) = beside(0, &[1], mode);
+            for _ in 0..100 {
+                world.pass_ms(INIT_MS / 2);
+                bootstrap.init(world.view().now);
+                assert!(!proposes(&mut bootstrap, &world));
+            }
+            world.connect(2, standing(None));
+            assert!(proposes(&mut bootstrap, &world));
+            assert!(!proposes(&mut bootstrap, &world), "a round is running");
         }
     }
 
     #[test]
+    fn the_wait_for_the_designated_process_begins_when_the_last_voter_arrives() {
+        let (mut world, mut bootstrap) = beside(1, &[0], BootstrapMode::Auto);
+        assert!(!proposes(&mut bootstrap, &world));
+        world.pass_ms(60_000);
+        world.connect(2, standing(None));
+        assert!(!proposes(&mut bootstrap, &world));
+        world.pass_ms(world.config.timing.form_wait_ms - 1);
+        assert!(!proposes(&mut bootstrap, &world));
+        world.pass_ms(1);
+        assert!(proposes(&mut bootstrap, &world));
+    }
+
+    #[test]
+    fn a_lineage_that_lacks_a_voter_is_not_accepted() {
+        let (world, mut bootstrap) = beside(0, &[1], BootstrapMode::Auto);
+        let accept = |members| PeerMessage::Accept(BALLOT, lineage(7, members));
+        assert!(!answers(&mut bootstrap, &world, accept(2)));
+        assert!(answers(&mut bootstrap, &world, accept(3)));
+    }
+
+    #[test]
     fn a_peer_that_reaches_a_voter_is_not_outvoted() {
-        let (mut world, mut bootstrap) = two_of_three(|_| {});
+        let (mut world, mut bootstrap) = beside(0, &[1], BootstrapMode::Auto);
         for reaches_voter in [true, false] {
-            let details = crate::types::lineage::introduction::Details {
-                reaches_voter,
-                ..Default::default()
-            };
+            let details = Details { reaches_voter, ..Details::default() };
             world.connect(2, Standing { details: Some(details), ..standing(None) });
             assert_eq!(proposes(&mut bootstrap, &world), !reaches_voter);
         }
@@ -438,39 +389,29 @@ mod tests {
 
     #[test]
     fn a_manual_bootstrap_needs_a_command_that_has_not_lapsed() {
-        let (mut world, mut bootstrap) =
-            two_of_three(|it| it.config.start.bootstrap = BootstrapMode::Manual);
+        let (mut world, mut bootstrap) = beside(0, &[1, 2], BootstrapMode::Manual);
         bootstrap.init(Time(0));
         world.pass_ms(INIT_MS);
-        let prepare = PeerMessage::Prepare(Ballot { round: 1, process: 1 });
-        assert!(bootstrap.on_message(ProcessId(1), prepare, &world.view()).messages.is_empty());
+        assert!(!answers(&mut bootstrap, &world, PeerMessage::Prepare(BALLOT)));
         assert!(!proposes(&mut bootstrap, &world));
         assert!(bootstrap.init(world.view().now) && proposes(&mut bootstrap, &world));
     }
 
     #[test]
-    fn with_a_member_table_only_a_complete_shard_in_memory_starts_again() {
+    fn with_a_member_table_only_a_shard_in_memory_starts_again() {
         for durable in [false, true] {
-            let table = crate::types::samples::seed(3).next_version().into();
-            let (mut world, mut bootstrap) = two_of_three(|it| _ = it.registry.learn(&table));
+            let (mut world, mut bootstrap) = beside(0, &[1, 2], BootstrapMode::Auto);
+            _ = world.registry.learn(&crate::types::samples::seed(3).next_version().into());
             world.config.durable = durable;
-            assert_eq!(bootstrap.obstacle(&world.view()), Obstacle::Table);
-            world.connect(2, standing(None));
             assert_eq!(proposes(&mut bootstrap, &world), !durable);
         }
     }
 
     #[test]
     fn a_process_that_has_met_a_member_stays_out_until_all_voters_are_empty() {
-        let mut world = World::new(0);
-        let mut bootstrap = Bootstrap::new(&world.view(), 0);
+        let (mut world, mut bootstrap) = beside(0, &[1], BootstrapMode::Auto);
         bootstrap.on_standing(ProcessId(2), &standing(Some((lineage(9, 3), member(2)))), Time(0));
-        world.connect(1, standing(None));
-        proposes(&mut bootstrap, &world);
-        world.pass_ms(60_000);
-        let prepare = PeerMessage::Prepare(Ballot { round: 1, process: 1 });
-        assert!(bootstrap.on_message(ProcessId(1), prepare, &world.view()).messages.is_empty());
-        assert!(!proposes(&mut bootstrap, &world));
+        assert!(!answers(&mut bootstrap, &world, PeerMessage::Prepare(BALLOT)));
         assert_eq!(bootstrap.obstacle(&world.view()), Obstacle::Admission);
         world.connect(2, standing(None));
         assert!(proposes(&mut bootstrap, &world));

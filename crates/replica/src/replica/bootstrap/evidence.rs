@@ -20,6 +20,12 @@ pub fn reachable_voter(view: &View) -> Option<ProcessId> {
     view.acquaintances().find(counts).map(|it| it.process)
 }
 
+/// This process can reach members of a lineage, and none of them has seen its first election.
+pub fn are_all_members_blank(view: &View) -> bool {
+    let mut members = view.acquaintances().filter(|it| it.lineage().is_some()).peekable();
+    members.peek().is_some() && members.all(|it| it.standing.blank)
+}
+
 /// An empty peer that can reach such a voter, or has a [`peer_in_other_shard`]. Peers never pass this
 /// on, so it ends with that process.
 pub fn peer_beside_voter(view: &View) -> Option<ProcessId> {

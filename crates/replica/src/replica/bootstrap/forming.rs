@@ -1,9 +1,8 @@
-//! How a shard forms: single-decree Paxos, in memory, among the runs of the voter processes.
+//! How a shard is created: single-decree Paxos, in memory, in which every voter must take part.
 //!
-//! What is decided is a [`Lineage`]: who the members are and under which Raft ids. Paxos makes two
-//! proposers, or one that crashes in between, end in one lineage. A run that
-//! restarts is a new acceptor with no memory: losing memory is a failure, and one lost minority is
-//! tolerated; see [`Forming::choose`] for the one case in which an old value is given up.
+//! The decided value is a [`Lineage`]: who the members are, and under which Raft ids. Paxos makes
+//! competing proposers end in one lineage. A process that restarts is a new acceptor without memory,
+//! and a value that names its former incarnation is given up; see [`Forming::choose`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +27,6 @@ enum Step {
 pub struct Forming {
     me: ProcessId,
     voters: Vec<ProcessId>,
-    quorum: usize,
     promised: Ballot,
     accepted: Accepted,
     highest_round: u64,
@@ -42,17 +40,14 @@ pub struct Progress {
     pub messages: Vec<(ProcessId, PeerMessage)>,
     /// The decided lineage.
     pub decided: Option<Lineage>,
-    /// The value that would have to be carried forward can't work yet: wait for all voters.
-    pub waits_for_all: bool,
 }
 
 impl Forming {
-    /// A run that has promised nothing. Of the voters `quorum` have to agree: a majority, or more.
-    pub fn new(me: ProcessId, voters: Vec<ProcessId>, quorum: usize) -> Self {
+    /// A run that has promised nothing.
+    pub fn new(me: ProcessId, voters: Vec<ProcessId>) -> Self {
         Self {
             me,
             voters,
-            quorum,
             promised: Ballot::default(),
             accepted: None,
             highest_round: 0,
@@ -61,8 +56,8 @@ impl Forming {
     }
 
     /// The member table has changed. Promises still hold, but this run's own round is abandoned.
-    pub fn set_voters(&mut self, voters: Vec<ProcessId>, quorum: usize) {
-        (self.voters, self.quorum, self.proposal) = (voters, quorum, None);
+    pub fn set_voters(&mut self, voters: Vec<ProcessId>) {
+        (self.voters, self.proposal) = (voters, None);
     }
 
     /// The highest round that this run has seen.
@@ -70,9 +65,8 @@ impl Forming {
         self.highest_round
     }
 
-    /// A majority of the voter processes is connected and unformed.
-    pub fn has_majority(&self, unformed: &Unformed) -> bool {
-        unformed.len() >= self.quorum
+    pub fn names_all_voters(&self, lineage: &Lineage) -> bool {
+        self.voters.iter().all(|&voter| lineage.members.iter().any(|it| it.process == voter))
     }
 
     /// Every voter process is connected and unformed, so no lineage is left in anyone's memory.
@@ -172,13 +166,10 @@ impl Forming {
     fn try_accept(&mut self, unformed: &Unformed, progress: &mut Progress) {
         let Some((ballot, Step::Preparing { promises, fresh })) = &self.proposal else { return };
         let (ballot, fresh) = (*ballot, *fresh);
-        if promises.len() < self.quorum {
+        if promises.len() < self.voters.len() || !self.all_unformed(unformed) {
             return;
         }
-        let Some(lineage) = self.choose(promises, unformed, fresh) else {
-            progress.waits_for_all = true;
-            return;
-        };
+        let lineage = self.choose(promises, unformed, fresh);
         self.accepted = Some((ballot, lineage.clone()));
         for &peer in unformed.keys().filter(|&&p| p != self.me) {
             progress.messages.push((peer, PeerMessage::Accept(ballot, lineage.clone())));
@@ -190,32 +181,26 @@ impl Forming {
 
     fn try_decide(&mut self, progress: &mut Progress) {
         let Some((_, Step::Accepting { lineage, accepted })) = &self.proposal else { return };
-        if accepted.len() >= self.quorum {
+        if accepted.len() >= self.voters.len() {
             progress.decided = Some(lineage.clone());
         }
     }
 
     /// The value of phase 2: the one accepted under the highest ballot, as Paxos demands, or a new one.
     ///
-    /// A value of whose members too few are left to begin (`identity.rs`) would form a shard that never elects a leader. It is
-    /// given up where it has not begun for sure: so many of its very runs have promised, which makes them no members yet, that
-    /// the rest is too few; or every voter process has. Else `None`: wait for all.
+    /// A value that does not name exactly the present incarnations is given up. Every voter has
+    /// promised, so none of them is a member of it.
     fn choose(
         &self,
         promises: &BTreeMap<ProcessId, Accepted>,
         unformed: &Unformed,
         fresh: u64,
-    ) -> Option<Lineage> {
-        let carried = promises.values().flatten().max_by_key(|(ballot, _)| *ballot);
-        let Some((_, carried)) = carried else { return Some(self.new_lineage(unformed, fresh)) };
-        let alive = carried.members.iter().filter(|m| unformed.get(&m.process) == Some(&m.run));
-        if alive.clone().count() >= self.quorum {
-            return Some(carried.clone());
+    ) -> Lineage {
+        let new = self.new_lineage(unformed, fresh);
+        match promises.values().flatten().max_by_key(|(ballot, _)| *ballot) {
+            Some((_, carried)) if carried.members == new.members => carried.clone(),
+            _ => new,
         }
-        let others = carried.members.len() - alive.filter(|m| promises.contains_key(&m.process)).count();
-        let all_promised = promises.len() == self.voters.len() && self.all_unformed(unformed);
-        let can_not_have_begun = others < self.quorum || all_promised;
-        can_not_have_begun.then(|| self.new_lineage(unformed, fresh))
     }
 
     fn new_lineage(&self, unformed: &Unformed, id: u64) -> Lineage {
@@ -231,7 +216,6 @@ impl Forming {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replica::config::majority_of;
 
     fn voters(n: u16) -> Vec<ProcessId> {
         (0..n).map(ProcessId).collect()
@@ -269,7 +253,7 @@ mod tests {
     }
 
     fn node(p: u16, n: u16) -> Forming {
-        Forming::new(ProcessId(p), voters(n), majority_of(usize::from(n)))
+        Forming::new(ProcessId(p), voters(n))
     }
 
     fn nodes(n: u16) -> Vec<Forming> {
@@ -277,13 +261,11 @@ mod tests {
     }
 
     #[test]
-    fn two_of_three_form_with_two_members() {
+    fn two_of_three_decide_nothing() {
         let mut nodes = nodes(3);
         let unformed = runs(&[(0, 10), (1, 11)]);
         let first = nodes[0].propose(&unformed, 7);
-        let decided = pump(&mut nodes, &unformed, first, 0);
-        assert_eq!(decided[0].id, 7);
-        assert_eq!(decided[0].members.len(), 2);
+        assert!(pump(&mut nodes, &unformed, first, 0).is_empty());
     }
 
     #[test]
@@ -315,24 +297,6 @@ mod tests {
         let decided = pump(&mut nodes, &all, progress, 2);
         assert_eq!(decided[0].id, 9);
         assert_eq!(decided[0].members.len(), 3);
-    }
-
-    #[test]
-    fn a_lineage_that_can_not_have_begun_is_given_up_without_who_is_gone() {
-        for (voters_in_all, members) in [(3, 2), (5, 3)] {
-            let mut nodes = nodes(voters_in_all);
-            let first: Vec<(u16, u64)> = (0..members).map(|p| (p, 10)).collect();
-            let old = nodes[0].new_lineage(&runs(&first), 7);
-            for node in &mut nodes[1..usize::from(members)] {
-                node.on_accept(Ballot { round: 1, process: 0 }, old.clone());
-            }
-            // Process 0 is gone, and may have become a member. The others that it named have not.
-            let rest: Vec<(u16, u64)> = (1..=members).map(|p| (p, 10)).collect();
-            let rest = runs(&rest);
-            let progress = nodes[1].propose(&rest, 8);
-            let decided = pump(&mut nodes, &rest, progress, 1);
-            assert_eq!(decided[0].id, 8, "{voters_in_all} voters");
-        }
     }
 
     #[test]

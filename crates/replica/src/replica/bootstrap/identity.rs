@@ -4,8 +4,8 @@
 //! in between can leave too few of them. They are *blank*: they have no term, vote or entry.
 //!
 //! **The first election** needs so many connected members, each with its seat on disk, that they are
-//! a majority of all voter processes. With fewer, enough empty processes would be left to bootstrap
-//! a second shard behind a partition.
+//! a majority of all voter processes. That is more than Raft demands if release 0.7.0 has created the
+//! lineage without some voters, or if `raft.moved_from` changes their number.
 //!
 //! **A blank member leaves** its lineage in two cases:
 //!

@@ -18,6 +18,7 @@
 //! - Each process reports its lineage and the end of its Raft log to its peers twice a second, in a
 //!   `Standing` message. This is not part of the handshake, because the transport knows nothing
 //!   about Raft and the membership can change while a connection is open.
+//! - A shard is created only by all its voters together. The first election needs a majority.
 //! - `init` lapses two seconds after its last repetition. A command that has timed out must not
 //!   create a shard later.
 //! - The creation time and the halt are in the file `LINEAGE`, in the data directory, and spread

@@ -1,6 +1,7 @@
 //! What the operator is told about lineages.
 
 use super::coordinator::{unformed, Bootstrap, Obstacle};
+use super::evidence;
 use crate::ids::ProcessId;
 use crate::replica::lineage::{Kinship, Lineage};
 use crate::replica::membership::listing::{self, Listing};
@@ -82,8 +83,8 @@ pub fn mismatch(bootstrap: &Bootstrap, view: &View) -> Option<String> {
             format!("{text}; {}", other_shard(peer, view))
         }
         (Obstacle::Admission | Obstacle::Survivor(_), _) => return None,
-        (Obstacle::Init | Obstacle::Table | Obstacle::Majority, _)
-            if bootstrap.has_majority(view) =>
+        (Obstacle::Init | Obstacle::Table | Obstacle::Voters, _)
+            if bootstrap.has_all_voters(view) =>
         {
             return None;
         }
@@ -117,6 +118,8 @@ pub fn init_refusal(bootstrap: &Bootstrap, view: &View) -> Option<String> {
     Some(match bootstrap.obstacle(view) {
         _ if view.config.start.is_unlisted => "the files do not list this process".to_owned(),
         Obstacle::OtherShard(peer) => other_shard(peer, view),
+        // A lineage without a first election may still be abandoned.
+        Obstacle::Admission if evidence::are_all_members_blank(view) => return None,
         Obstacle::Admission => format!(
             "the shard exists already: {} belongs to it. If that shard is gone for good, \
              start all voters without data and repeat the command",
@@ -140,35 +143,37 @@ pub fn init_wait(bootstrap: &Bootstrap, view: &View) -> String {
     if let Some(mismatch) = mismatch(bootstrap, view) {
         return format!("other voters, but this process {mismatch}");
     }
-    match bootstrap.obstacle(view) {
-        Obstacle::Unanswered(voter) => format!("an answer from {voter}"),
-        Obstacle::AllVoters => "all voters to start".to_owned(),
-        _ if bootstrap.has_majority(view) => "the voters to agree".to_owned(),
-        _ => "a majority of the voters to start".to_owned(),
+    match (bootstrap.obstacle(view), missing_voters(view)) {
+        (Obstacle::Admission, _) => "the first election".to_owned(),
+        (Obstacle::Unanswered(voter), _) => format!("an answer from the address of {voter}"),
+        (_, Some(missing)) => format!("all voters: {missing}"),
+        (_, None) => "the voters to agree".to_owned(),
     }
 }
 
-/// A lineage has been decided in a shard with this many voters.
-pub fn formed(lineage: &Lineage, voters: usize) -> Vec<(Severity, String)> {
-    let members = lineage.members.len();
-    let formed = format!(
-        "bootstrapped the shard with {members} of {voters} voters (lineage \
-         {:016x})",
-        lineage.id
-    );
-    let mut notices = vec![(Severity::Info, formed)];
-    if members < voters {
-        let fatal = match (members - 1) / 2 {
-            0 => "any one".to_owned(),
-            spare => format!("more than {spare}"),
-        };
-        let text = format!(
-            "only {members} of {voters} voters are members until the others are admitted: the \
-             shard stops if {fatal} of them fails; start any voter that is not running"
-        );
-        notices.push((Severity::Warning, text));
-    }
-    notices
+/// The voters that keep the shard from being created, and what the operator can do about them.
+pub fn missing_voters(view: &View) -> Option<String> {
+    let present = unformed(view);
+    let missing = view.config.founders().into_iter().filter(|it| !present.contains_key(it));
+    let missing = missing.filter(|&it| it != view.config.me);
+    let names: Vec<String> = missing.map(|it| it.to_string()).collect();
+    let them = match names.len() {
+        0 => return None,
+        1 => "it",
+        _ => "them",
+    };
+    let remedy = match view.config.former {
+        Some(_) => "the voters of the former files, remove raft.moved_from".to_owned(),
+        None => format!("{them}, remove {them} from the files and restart the others"),
+    };
+    Some(format!(
+        "start {}, or check the addresses. To create a new shard without {remedy}",
+        names.join(", ")
+    ))
+}
+
+pub fn formed(lineage: &Lineage) -> String {
+    format!("bootstrapped the shard (lineage {:016x})", lineage.id)
 }
 
 /// This process leaves a lineage that cannot begin.

@@ -57,6 +57,14 @@ impl Election {
         *self = Self { is_check_due: self.is_check_due, ..Self::new(timing, now) };
     }
 
+    /// This process is a first member of a new lineage. It may have waited long for the other
+    /// voters, so its wait for the first campaign begins again.
+    pub fn founded(&mut self, timing: &Timing, now: Time) {
+        if let Some(follower) = &mut self.new_follower {
+            follower.waits_until = now.plus_millis(timing.form_wait_ms);
+        }
+    }
+
     /// This process has bootstrapped the shard, so it need not wait for the designated process.
     pub fn bootstrapped(&mut self) {
         if let Some(follower) = &mut self.new_follower {

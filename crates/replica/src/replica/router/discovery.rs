@@ -76,7 +76,7 @@ impl Replica {
         let (view, bootstrap) = (self.view(), self.phase.bootstrap());
         // A link below level 6 cannot announce the operator's command.
         let has_init = bootstrap.is_some_and(|it| it.has_init(view.now));
-        let is_urgent = self.hold.is_some() || bootstrap.is_some_and(|it| it.has_majority(&view));
+        let is_urgent = self.hold.is_some() || bootstrap.is_some_and(|it| it.has_all_voters(&view));
         // Until the members change, each name has had only one machine.
         let checks_address = is_urgent || self.registry.table().is_some();
         let asks = self.config.start.inquires && !view.is_leaving;
@@ -213,6 +213,10 @@ impl Replica {
                     node.lineage().member_of(self.config.me, self.config.run).is_some();
                 let is_ours =
                     is_founder && self.incarnation.init_until.is_some_and(|end| now < end);
+                if !is_ours && node.is_blank() && !has_leader {
+                    // The lineage may still be abandoned, so the shard does not exist yet.
+                    return pending("the first election");
+                }
                 if !is_ours {
                     return Verdict::Refused(notices::exists(node.lineage().id));
                 }

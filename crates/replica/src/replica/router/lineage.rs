@@ -80,6 +80,9 @@ impl Replica {
             self.seniority.merge(creation, self.clock.moment());
         }
         self.incarnation.is_superseded = false;
+        if lineage.member_of(self.config.me, self.config.run).is_some() {
+            self.election.founded(&self.config.timing, self.now());
+        }
         let last_write = self.phase.bootstrap().map_or(0, Bootstrap::last_write);
         let node = nodes::join(lineage, id, last_write, &mut self.config);
         self.store_and_become_member(node);
@@ -165,9 +168,7 @@ impl Replica {
             }
         }
         if let Some(id) = lineage.member_of(self.config.me, self.config.run) {
-            for (severity, text) in notices::formed(&lineage, self.config.voters.len()) {
-                self.log(severity, text);
-            }
+            self.log(Severity::Info, notices::formed(&lineage));
             if let Some(bootstrap) = self.phase.bootstrap() {
                 self.record_creation(bootstrap.decided_mandate());
             }
@@ -224,15 +225,11 @@ impl Replica {
         let text = format!("{from} admits this process as {id} of lineage {:016x}", lineage.id);
         self.log(Severity::Info, text);
         if self.lineage_id() != Some(lineage.id) {
-            let mandate = self.unrecorded_mandate(from, &lineage);
             self.leave_lineage();
             // The founders have agreed on their table before the bootstrap.
-            if lineage.member_of(self.config.me, self.config.run).is_none() {
-                if !self.follow_table_of(from, lineage.id) {
-                    return;
-                }
-            } else if let Some(mandate) = mandate {
-                self.record_creation(mandate);
+            let is_founder = lineage.member_of(self.config.me, self.config.run).is_some();
+            if !is_founder && !self.follow_table_of(from, lineage.id) {
+                return;
             }
             if !self.is_fenced() {
                 self.join(lineage, id);
@@ -244,15 +241,6 @@ impl Replica {
         let Some(node) = self.phase.take_node() else { return };
         let node = node.reseated(id, applied, &config.timing, &config.limits);
         self.store_and_become_member(node);
-    }
-
-    /// The proposer records the creation of a lineage, unless it has only completed an earlier
-    /// proposal that does not include it. The founders must then do so, with this mandate.
-    fn unrecorded_mandate(&self, proposer: ProcessId, lineage: &Lineage) -> Option<Mandate> {
-        let (bootstrap, peer) = (self.phase.bootstrap()?, self.peers.get(proposer)?);
-        let is_outsider = peer.standing.as_ref()?.member.is_none()
-            && lineage.member_of(proposer, peer.run?).is_none();
-        is_outsider.then(|| bootstrap.present_mandate(&self.view()))
     }
 
     fn accepts_seat(&self, from: ProcessId, lineage: &Lineage, id: MemberId) -> bool {

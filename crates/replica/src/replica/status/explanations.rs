@@ -6,14 +6,15 @@ use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
 use crate::replica::output::WaitsFor;
 use crate::replica::timing::round_trips;
-use crate::types::introduction::Presence;
 
 use super::view::View;
 
 /// A wait for the bootstrap is logged after this time, even if `raft.form_wait_ms` is longer.
 const BOOTSTRAP_MS_MAX: u64 = 10_000;
-/// The additional time that a connected majority gets to agree.
+/// The additional time that the connected voters get to agree.
 const AGREEMENT_MS: u64 = 1_000;
+/// An empty process usually finds an existing shard within this time.
+const INIT_MS: u64 = 1_500;
 /// An election takes one or two timeouts. This many mean that something keeps failing.
 const LATE_ELECTIONS: u64 = 10;
 /// Most new members catch up sooner than this.
@@ -43,15 +44,19 @@ pub fn awaited_executor(view: &View, what: WaitsFor) -> Option<ProcessId> {
 pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
     let timing = &view.shard.config.timing;
     let form_wait_ms = timing.form_wait_ms.min(BOOTSTRAP_MS_MAX);
+    let bootstrap = view.phase.bootstrap();
     match what {
         WaitsFor::Nothing | WaitsFor::HandOver | WaitsFor::Disk | WaitsFor::HostState => None,
         WaitsFor::Shutdown => Some(0),
         WaitsFor::NeededMember if view.space_wait.is_some() => Some(COMPACTION_MS),
         WaitsFor::Restart if view.is_on_hold => Some(0),
-        WaitsFor::MajorityToForm
-            if view.phase.bootstrap().is_some_and(|it| it.has_majority(&view.shard)) =>
-        {
+        WaitsFor::AllVoters if bootstrap.is_some_and(|it| it.has_all_voters(&view.shard)) => {
             Some(form_wait_ms + AGREEMENT_MS)
+        }
+        WaitsFor::Admission
+            if bootstrap.is_some_and(|it| it.obstacle(&view.shard) == Obstacle::Init) =>
+        {
+            Some(form_wait_ms.min(INIT_MS))
         }
         WaitsFor::MajorityToForm
         | WaitsFor::AllVoters
@@ -190,9 +195,14 @@ fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
         unformed.len(),
         view.shard.config.founders().len()
     );
-    let missing = list(
-        view.shard.config.founders().into_iter().filter(|process| !unformed.contains_key(process)),
-    );
+    let missing = notices::missing_voters(&view.shard);
+    let also_missing = missing.as_ref().map(|it| format!(". All voters are needed: {it}"));
+    let also_missing = also_missing.unwrap_or_default();
+    let init = format!("`mako-raft init{}`", view.shard.config.start.init_arguments);
+    let remedy = match view.shard.config.durable {
+        true => "check the data directories, and start a voter that has its data",
+        false => "start one of its members",
+    };
     match bootstrap.obstacle(&view.shard) {
         Obstacle::Admission if bootstrap.members_met().next().is_none() => format!(
             "waiting to be admitted: the shard exists, but this process has no link to it; check \
@@ -210,14 +220,13 @@ fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
             )
         }
         Obstacle::Init => format!(
-            "waiting to be admitted: raft.bootstrap is manual, and no member of the shard has been \
-             found ({here} and empty); start a member, or create a new shard with mako-raft init"
+            "waiting to be admitted: no member of the shard has been found ({here} and empty). If \
+             the shard exists, {remedy}. To create a new, empty shard, run {init}{also_missing}"
         ),
         Obstacle::Table => format!(
             "waiting to be admitted: the member table shows that the shard has existed, but no \
-             member has been found ({here} and empty); start {}, or create a new, empty shard \
-             with mako-raft init",
-            if missing.is_empty() { "a voter with its data" } else { &missing }
+             member has been found ({here} and empty); {remedy}. To create a new, empty shard, \
+             run {init}{also_missing}"
         ),
         Obstacle::Stranger => format!(
             "waiting to be admitted: a process that the files do not list keeps dialling this one, \
@@ -227,37 +236,23 @@ fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
         Obstacle::OtherShard(peer) => {
             format!("waiting to be admitted: {}", notices::other_shard(peer, &view.shard))
         }
-        Obstacle::Unanswered(voter)
-            if view.shard.contacts.presence(voter) == Some(Presence::OtherFiles) =>
-        {
-            format!(
-                "waiting to bootstrap: {here}; {voter} was started with other files, and may hold \
-                 the shard; give all processes the same files"
-            )
-        }
         Obstacle::Unanswered(voter) => format!(
-            "waiting to bootstrap: {here}; {voter} has not reported whether it holds the shard, \
-             and may be frozen; resume or stop it, or create a new shard with mako-raft init"
+            "waiting to bootstrap: {voter} has connected from another address than the files give \
+             it, and a process at that one may hold the shard; stop that process, or give all \
+             processes the same files"
         ),
-        Obstacle::AllVoters if view.shard.config.forms_with_all() => format!(
-            "waiting to bootstrap: {here}; while raft.moved_from adds or removes processes, \
-             the voters of both files are needed; start {missing}, or remove the setting to \
-             start a new shard"
-        ),
-        Obstacle::AllVoters => format!(
-            "waiting to bootstrap: {here}; all are needed, because a missing one may hold \
-             the logs of an earlier lineage; start {missing}"
-        ),
-        Obstacle::Majority if bootstrap.has_majority(&view.shard) => format!(
-            "waiting to bootstrap: {here}, which is a majority, but they have not agreed; \
-             one of them was set up not to campaign first (action 1), or knows of an earlier \
-             lineage and logs that{}",
-            long_round_trips(view)
-        ),
-        Obstacle::Majority => format!(
-            "waiting to bootstrap: {here}, and a majority is needed; start \
-             {missing}, or check the addresses"
-        ),
+        Obstacle::Voters => match missing {
+            Some(missing) => format!(
+                "waiting to bootstrap: {here}, and all are needed, because a missing one may hold \
+                 the shard's data; {missing}"
+            ),
+            None => format!(
+                "waiting to bootstrap: {here}, but they have not agreed; see the status of the \
+                 others{}. If one has a data directory or raft.bootstrap: manual, it waits for \
+                 {init}",
+                long_round_trips(view)
+            ),
+        },
     }
 }
 

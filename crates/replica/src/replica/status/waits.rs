@@ -30,11 +30,7 @@ pub fn waits_for(view: &View) -> WaitsFor {
             | Obstacle::Stranger
             | Obstacle::OtherShard(_) => WaitsFor::Admission,
             Obstacle::Survivor(_) => WaitsFor::Survivor,
-            Obstacle::Unanswered(voter) if view.shard.contacts.presence(voter).is_none() => {
-                WaitsFor::MajorityToForm
-            }
-            Obstacle::AllVoters | Obstacle::Unanswered(_) => WaitsFor::AllVoters,
-            Obstacle::Majority => WaitsFor::MajorityToForm,
+            Obstacle::Voters | Obstacle::Unanswered(_) => WaitsFor::AllVoters,
         },
         Phase::Member(node) => member_waits_for(node, view),
     }

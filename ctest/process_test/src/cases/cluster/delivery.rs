@@ -186,13 +186,15 @@ fn throwing_callback_ends_the_process() {
 
 fn throwing_election_and_leader_callbacks_end_the_process() {
     let mut cluster = Cluster::new(Shape::default());
-    // It cannot be elected before the second process starts.
+    // It cannot be elected before the others start.
     cluster.launch(0);
     cluster[0].run("behave -1 1 throw_int 5");
     cluster.launch(1);
+    cluster.launch(2);
     await_termination(&mut cluster[0], "leader election callback with code 1", OTHER_EXCEPTION);
 
     cluster[1].kill();
+    cluster[2].kill();
     cluster.launch_all();
     cluster.await_elections(0, &[1]);
     cluster[0].run("behave 2 7 throw 0");

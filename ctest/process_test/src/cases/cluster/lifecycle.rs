@@ -11,7 +11,7 @@ cases! {
     steady,
     two_shards,
     any_start_order,
-    one_replica_missing,
+    a_late_replica_is_waited_for,
     early_submissions_are_kept,
     action_1_leaves_the_first_campaign_to_others,
     learner,
@@ -88,15 +88,16 @@ fn any_start_order() {
     cluster.shut_down_and_check(ALL);
 }
 
-fn one_replica_missing() {
+fn a_late_replica_is_waited_for() {
     let mut cluster = Cluster::new(Shape::default());
     cluster.launch(0);
     cluster.launch(1);
-    cluster.await_elections(0, &[1]);
     cluster.submit_all(0, 500, LOG_BYTES);
-    cluster.await_calls(&[0, 1], 500);
+    cluster[0].await_log("start process p2, or check the addresses", 30 * SECOND);
+    cluster[0].expect("elections", "[]");
     cluster.launch(2);
-    cluster.await_calls(&[2], 500);
+    cluster.await_elections(0, &[1]);
+    cluster.await_calls(ALL, 500);
     cluster.submit_all(0, 500, LOG_BYTES);
     cluster.await_calls(ALL, 1_000);
     cluster.shut_down_and_check(ALL);

@@ -14,7 +14,7 @@ use crate::shard::{Plan, Shard};
 cases! {
     machines_that_boot_together_join_the_restored_leader,
     an_accidental_shard_halts_until_it_is_resumed,
-    one_manual_file_never_gives_a_second_lineage,
+    one_file_never_gives_a_second_lineage,
 }
 
 fn machines_that_boot_together_join_the_restored_leader(plan: Plan) {
@@ -39,41 +39,54 @@ fn machines_that_boot_together_join_the_restored_leader(plan: Plan) {
 
 fn an_accidental_shard_halts_until_it_is_resumed(plan: Plan) {
     let firewall = Firewall::install(&network());
-    let mut shard = plan.light().set("election_ms", "1000").start();
-    shrink_to_the_first(&mut shard);
+    let plan = plan.light().set("election_ms", "1000").set("shard_name", "orders");
+    let plan = plan.set("bootstrap", "auto");
+    let mut shard = plan.clone().start();
+    shard.transfer(1);
+    let whole = fs::read(shard.path("shard.yml")).unwrap();
+    let alone = fs::read(plan.replicas(1).create().path("shard.yml")).unwrap();
+    let start_alone = |shard: &mut Shard| {
+        fs::write(shard.path("shard.yml"), &alone).unwrap();
+        shard.start(0);
+        shard.wait("its start", || shard[0].lineage().is_some());
+        fs::write(shard.path("shard.yml"), &whole).unwrap();
+    };
+
+    shard.say("a replica is wiped behind a partition, and gets a file that lists only itself");
     firewall.cut_off(0, Verdict::Reset);
-    (1..3).for_each(|i| shard.start(i));
-    shard.wait("logs in a second shard", || shard[1].get("logs") > 0);
-    let (logs, accidental) = (shard[1].get("logs"), shard[1].lineage());
+    shard[0].wipe();
+    start_alone(&mut shard);
+    shard.wait("logs in a second shard", || shard[0].get("logs") > 0);
+    let (logs, accidental) = (shard[0].get("logs"), shard[0].lineage());
 
     shard.say("the partition heals");
     firewall.clear();
-    (1..3).for_each(|i| shard.await_role(i, Role::Halted));
-    assert!(shard[1].page("/health").unwrap().contains("halted"));
-    assert!(shard[1].report().live, "a liveness probe must not restart it");
-    assert!(shard[1].page("/metrics").unwrap().contains("mako_raft_halted 1"));
-    assert!(shard.tool(0, "status -f shard.yml", 5).contains("mako-raft resume"));
-    assert!(shard.tool(1, "resume -f shard.yml", 1).contains("still alive"));
-    let real_logs = shard[0].get("logs");
-    shard.wait("logs in the older shard", || shard[0].get("logs") > real_logs);
+    shard.await_role(0, Role::Halted);
+    assert!(shard[0].page("/health").unwrap().contains("halted"));
+    assert!(shard[0].report().live, "a liveness probe must not restart it");
+    assert!(shard[0].page("/metrics").unwrap().contains("mako_raft_halted 1"));
+    assert!(shard.tool(1, "status -f shard.yml", 5).contains("mako-raft resume"));
+    assert!(shard.tool(0, "resume -f shard.yml", 1).contains("still alive"));
+    let real_logs = shard[1].get("logs");
+    shard.wait("logs in the older shard", || shard[1].get("logs") > real_logs);
 
     shard.say("the operator keeps the halted shard");
-    shard[0].kill();
-    (1..3).for_each(|i| shard[i].shut_down());
-    (1..3).for_each(|i| shard.start(i));
-    (1..3).for_each(|i| shard.await_role(i, Role::Halted));
-    shard.tool(1, "status -f shard.yml", 1);
-    shard.tool(1, "resume -f shard.yml", 0);
+    (1..3).for_each(|i| shard[i].kill());
+    shard[0].shut_down();
+    start_alone(&mut shard);
+    shard.await_role(0, Role::Halted);
+    shard.tool(0, "status -f shard.yml", 1);
+    shard.tool(0, "resume -f shard.yml", 0);
     shard.leader();
     shard.await_commits(1);
     assert!(shard.converge() > logs);
-    assert_eq!(shard[1].lineage(), accidental);
+    assert_eq!(shard[0].lineage(), accidental);
 }
 
 /// A process keeps its lineage until it is wiped, so a check before each wipe sees every lineage.
-fn one_manual_file_never_gives_a_second_lineage(plan: Plan) {
+fn one_file_never_gives_a_second_lineage(plan: Plan) {
     let firewall = Firewall::install(&network());
-    let mut shard = plan.light().manual().start();
+    let mut shard = plan.light().start();
     let (file, lineage) = (fs::read(shard.path("shard.yml")).unwrap(), shard[0].lineage());
 
     shard.say("a follower is wiped behind a partition");

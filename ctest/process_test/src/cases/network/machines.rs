@@ -14,7 +14,7 @@ fn the_command_ignores_a_control_socket_of_another_network(plan: Plan) {
     network();
     let mut shard = plan.light().create();
     shard.use_default_sockets();
-    shard.all().for_each(|i| shard.start(i));
+    shard.start_new();
     shard.await_voters();
     let exit_status =
         |machine| shard.try_tool(machine, "snapshot -f shard.yml -P localhost").status.code();

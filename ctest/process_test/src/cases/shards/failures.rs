@@ -98,6 +98,7 @@ fn a_cluster_halts_after_a_loss_until_that_is_accepted(plan: Plan) {
     assert!(shards.tool("accept-loss -f cluster.yml --yes", 1).contains("not halted"));
     let epoch = shards.epoch();
     shards[1].restart_all_without_disks(&[0, 1, 2]);
+    shards[1].init();
     for number in 0..2 {
         let is_halted = || shards.reports(number).find(|it| it.state == ClusterState::Halted);
         let problem = shards.wait_for("the halt", is_halted).problem.unwrap();

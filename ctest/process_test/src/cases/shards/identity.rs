@@ -67,7 +67,7 @@ fn shards_find_each_other_after_all_listed_members_were_replaced(plan: Plan) {
 }
 
 fn two_shards_of_one_name_are_not_confused(plan: Plan) {
-    let mut shards = Shards::create(&shards::plan(plan).replicas(1).manual(), 2);
+    let mut shards = Shards::create(&shards::plan(plan).replicas(1), 2);
     shards.append_settings(|_| "  shard_name: same\n".to_owned());
     for file in ["cluster.yml", "shard.yml"] {
         assert!(shards

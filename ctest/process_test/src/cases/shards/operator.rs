@@ -33,7 +33,6 @@ fn restore(shards: &mut Shards, epochs: [u64; 2]) {
         let arguments = "restore -f shard.yml -P localhost -r localhost.data";
         shard.tool(0, &format!("{arguments} {}", file.display()), 0);
         fs::write(shard.path("acknowledged"), "").unwrap();
-        shard.set("bootstrap", "manual");
         shard.start_on_disk(0);
         shard.all().skip(1).for_each(|i| shard.start(i));
     }
@@ -121,7 +120,7 @@ fn a_wrong_cluster_file_is_named(plan: Plan) {
 
     fs::write(&path, text.replace("name: bank", "name: staging")).unwrap();
     assert!(shards.tool("config check cluster.yml", 1).contains("in the cluster \"staging\""));
-    shards.iter_mut().for_each(|shard| shard.all().for_each(|i| shard.start(i)));
+    shards.iter_mut().for_each(|shard| shard.start_new());
     shards[0].await_log(0, "its cluster is named \"staging\", and this one \"bank\"");
     assert!(shards.tool("status -f cluster.yml", 1).contains("in the cluster \"staging\""));
 }

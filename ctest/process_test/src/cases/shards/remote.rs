@@ -73,7 +73,7 @@ fn tls_settings(number: usize) -> String {
 
 fn a_cluster_is_created_repaired_and_backed_up_from_another_machine(plan: Plan) {
     let network = Network::with_hosts(5);
-    let plan = shards::plan(plan).rate(5).manual();
+    let plan = shards::plan(plan).rate(5);
     let mut shards = Shards::create(&plan, 3);
     shards.append_settings(tls_settings);
     let workstation = Workstation::new(&network, &shards);
@@ -88,7 +88,7 @@ fn a_cluster_is_created_repaired_and_backed_up_from_another_machine(plan: Plan) 
         .unwrap();
         shard.all().for_each(|i| shard.start(i));
     }
-    assert!(workstation.run("init -f cluster.yml", 1).contains("--operator"));
+    assert!(workstation.run("init -f cluster.yml --timeout 0", 1).contains("--operator"));
     workstation.operate("init -f cluster.yml");
     shards.start_all();
     workstation.operate("check -f cluster.yml");

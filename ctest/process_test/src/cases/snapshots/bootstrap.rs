@@ -1,40 +1,51 @@
 //! When empty processes create a shard and when they wait, and the command `init`.
 
-use std::net::TcpListener;
+use std::fs;
+use std::process::Stdio;
 
 use mako_raft::shard::report::Role;
 
-use super::membership::{join, member};
+use super::membership::member;
 use crate::shard::{Plan, Shard, Storage};
 
 cases! {
-    only_init_creates_a_manual_shard,
-    only_init_creates_a_manual_shard_with_tls,
-    two_of_three_bootstrap_behind_a_proxy,
+    only_init_creates_a_shard_on_disk,
+    init_is_refused_beside_a_member_with_tls,
+    init_outlasts_late_and_restarting_voters,
+    two_new_disks_wait_for_the_third,
+    two_new_disks_wait_for_the_third_with_an_automatic_bootstrap,
+    replicas_in_a_wrong_directory_wait,
+    one_voter_on_disk_makes_those_in_memory_wait_for_init,
     a_leftover_learner_does_not_block_a_bootstrap,
     restarted_followers_wait_for_their_frozen_leader,
     removed_processes_that_start_empty_wait,
     removed_processes_that_start_empty_wait_with_tls,
 }
 
-fn only_init_creates_a_manual_shard(plan: Plan) {
-    let mut shard = plan.light().manual().create();
+fn only_init_creates_a_shard_on_disk(plan: Plan) {
+    let mut shard = plan.light().create();
+    let file = shard.path("shard.yml").canonicalize().unwrap();
+    let command = format!("`mako-raft init -f {}`", file.display());
     shard.start(1);
-    shard.await_advice(1, "mako-raft init");
-    shard.await_log(1, "mako-raft init");
+    shard.await_advice(1, &command);
+    shard.await_log(1, &command);
     assert!(shard[1].page("/").unwrap().contains("mako-raft init"));
-    assert!(shard.tool(1, "status -f shard.yml", 1).contains("mako-raft init"));
-    shard.start(2);
-    shard.assert_stay_empty(&[1, 2]);
+    assert!(shard.tool(1, "status -f shard.yml", 1).contains(&command));
 
-    shard[2].kill();
-    shard.tool(1, "init -f shard.yml --timeout 0", 3);
-    // The request must not outlive this process.
-    shard.restart(1);
     shard.start(2);
+    shard.await_advice(1, "start process localhost, or check");
+    let refusal = shard.tool(1, "init -f shard.yml --timeout 1", 3);
+    assert!(refusal.contains("start process localhost,"), "{refusal}");
+    assert!(refusal.contains("remove it from the files"), "{refusal}");
+    // The request must not outlive these processes.
+    (1..3).for_each(|i| shard[i].kill());
+    shard.all().for_each(|i| shard.start(i));
+    shard.await_advice(0, "3 of 3");
+    shard.assert_stay_empty(&[0, 1, 2]);
+
     shard.tool(2, "init -f shard.yml -P p2", 0);
     let lineage = shard[2].lineage();
-    join(&mut shard, 0);
+    shard.await_voters();
     shard.tool(0, "init -f shard.yml", 1);
     shard.tool(0, "resume -f shard.yml", 1);
     shard.start_load();
@@ -44,8 +55,8 @@ fn only_init_creates_a_manual_shard(plan: Plan) {
     shard.tool(2, "init -f shard.yml", 1);
 }
 
-fn only_init_creates_a_manual_shard_with_tls(plan: Plan) {
-    let mut shard = plan.light().manual().tls().start();
+fn init_is_refused_beside_a_member_with_tls(plan: Plan) {
+    let mut shard = plan.light().tls().start();
     shard.await_commits(1);
 
     shard.say("an empty majority beside one member");
@@ -55,15 +66,72 @@ fn only_init_creates_a_manual_shard_with_tls(plan: Plan) {
     assert!(shard[0].lineage().is_none() && shard[1].lineage().is_none());
 }
 
-fn two_of_three_bootstrap_behind_a_proxy(plan: Plan) {
-    let mut shard = plan.light().storage(Storage::Memory).create();
-    // One process normally dials the absent one, and the other is normally dialled by it.
-    let proxy = TcpListener::bind(shard[1].address()).unwrap();
-    std::thread::spawn(move || proxy.incoming().for_each(drop));
+fn init_outlasts_late_and_restarting_voters(plan: Plan) {
+    let mut shard = plan.light().unset(&["preferred_leader", "form_wait_ms"]).create();
+    let mut command = shard.tool_command(1, "init -f shard.yml -P p1");
+    let mut init = command.stdout(Stdio::null()).spawn().unwrap();
+    (1..3).for_each(|i| shard.start(i));
+    shard.await_advice(2, "a missing one may hold");
+    shard.restart(2);
     shard.start(0);
-    shard.start(2);
-    shard.start_load();
+    assert!(init.wait().unwrap().success());
+    shard.await_voters();
+}
+
+fn two_new_disks_wait_for_the_third(plan: Plan) {
+    let mut shard = plan.light().start();
     shard.await_commits(1);
+    let (logs, lineage) = (shard.converge(), shard[2].lineage());
+    shard[2].kill();
+    (0..2).for_each(|i| shard[i].wipe());
+    (0..2).for_each(|i| shard.start(i));
+    shard.await_advice(0, "start process p2, or check");
+    shard.assert_stay_empty(&[0, 1]);
+    shard.tool(0, "init -f shard.yml --if-not-exists --timeout 2", 3);
+    shard.assert_stay_empty(&[0, 1]);
+
+    shard.start(2);
+    shard.await_advice(0, "has not admitted");
+    assert!(shard.tool(0, "init -f shard.yml", 1).contains("exists already"));
+    assert_eq!(shard[2].lineage(), lineage);
+    let force = || shard.try_tool(2, "force-new-cluster -f shard.yml -P p2 --yes");
+    shard.wait("force-new-cluster", || force().status.success());
+    shard.await_voters();
+    assert_eq!(shard.converge(), logs);
+}
+
+fn two_new_disks_wait_for_the_third_with_an_automatic_bootstrap(plan: Plan) {
+    two_new_disks_wait_for_the_third(plan.set("bootstrap", "auto"));
+}
+
+/// As with a relative path and another working directory, or with volumes that are not mounted.
+fn replicas_in_a_wrong_directory_wait(plan: Plan) {
+    let mut shard = plan.light().start();
+    shard.await_commits(1);
+    let logs = shard.converge();
+    let directories: Vec<_> = shard.all().map(|i| shard[i].data_dir()).collect();
+    shard.all().for_each(|i| shard[i].kill());
+    directories.iter().for_each(|it| fs::rename(it, it.with_extension("real")).unwrap());
+    shard.all().for_each(|i| shard.start(i));
+    shard.await_advice(0, "3 of 3");
+    shard.assert_stay_empty(&[0, 1, 2]);
+    assert!(shard.tool(0, "status -f shard.yml", 1).contains("check the data directories"));
+
+    shard.all().for_each(|i| shard[i].wipe());
+    directories.iter().for_each(|it| fs::rename(it.with_extension("real"), it).unwrap());
+    shard.all().for_each(|i| shard.start(i));
+    shard.await_voters();
+    assert_eq!(shard.converge(), logs);
+}
+
+fn one_voter_on_disk_makes_those_in_memory_wait_for_init(plan: Plan) {
+    let mut shard = plan.light().storage(Storage::Memory).create();
+    (0..2).for_each(|i| shard.start(i));
+    shard.start_on_disk(2);
+    shard.await_advice(0, "mako-raft init");
+    shard.assert_stay_empty(&[0, 1, 2]);
+    shard.tool(1, "init -f shard.yml", 0);
+    shard.await_voters();
 }
 
 fn a_leftover_learner_does_not_block_a_bootstrap(plan: Plan) {
@@ -86,6 +154,8 @@ fn restarted_followers_wait_for_their_frozen_leader(plan: Plan) {
     followers.iter().for_each(|&i| shard[i].kill());
     followers.iter().for_each(|&i| shard.start(i));
     shard.await_advice(followers[0], shard[leader].name());
+    shard.assert_stay_empty(&followers);
+    shard.tool(followers[0], "init -f shard.yml --timeout 2", 3);
     shard.assert_stay_empty(&followers);
 }
 

@@ -15,6 +15,7 @@ fn early_logs_commit_in_a_new_shard_but_not_after_a_restart(plan: Plan) {
     let mut shard = plan.unset(&["preferred_leader", "form_wait_ms"]).create();
     shard.start_with(0, "eager=1");
     shard.all().skip(1).for_each(|i| shard.start(i));
+    shard.init();
     shard.wait("an early log in each partition", || shard.up().all(|it| it.get("logs") == 3));
     assert_eq!(["refused", "lost", "loads"].map(|field| shard[0].get(field)), [0; 3]);
 

@@ -123,7 +123,7 @@ fn a_learner_is_ready_once_it_has_replayed(plan: Plan) {
     // A snapshot would bring it up to date without any replay.
     let plan = plan.unset(&["log_disk_bytes", "log_memory_bytes"]);
     let mut shard = plan.replicas(4).with_learner().create();
-    shard.all().for_each(|i| shard.start(i));
+    shard.start_new();
     shard.start_load();
     shard.wait("/ready", || shard.up().all(|it| passes(it, "/ready")));
     shard.await_commits(crate::shard::MIB);
@@ -184,7 +184,7 @@ fn two_shards_with_one_path_get_a_control_socket_each(plan: Plan) {
         let text = fs::read_to_string(shard.path("shard.yml")).unwrap();
         fs::write(shard.path("shard.yml"), format!("{text}raft:\n  control_socket: {path:?}\n"))
             .unwrap();
-        shard.start(0);
+        shard.start_new();
         shard.await_status();
     }
     assert!(shards[1][0].log().contains("another process listens there"));

@@ -30,7 +30,7 @@ pub fn restore(shard: &Shard, i: usize) -> String {
 }
 
 fn a_restored_replica_may_start_last_with_a_file_that_has_a_table(plan: Plan) {
-    let mut shard = plan.light().manual().replicas(2).start();
+    let mut shard = plan.light().replicas(2).start();
     add(&mut shard, "p2");
     let logs = back_up(&mut shard);
     shard.all().for_each(|i| shard[i].wipe());
@@ -61,7 +61,7 @@ fn restore_last(shard: &mut Shard, restored: usize, logs: u64) {
     let others: Vec<usize> = shard.all().filter(|&i| i != restored).collect();
     others.iter().for_each(|&i| shard.start(i));
     shard.assert_stay_empty(&others);
-    assert!(restore(shard, restored).contains("the replicas can start in any order"));
+    assert!(restore(shard, restored).contains("The replicas can start in any order"));
     shard.start_on_disk(restored);
     shard.await_voters();
     assert_eq!(shard.converge(), logs);
@@ -70,7 +70,7 @@ fn restore_last(shard: &mut Shard, restored: usize, logs: u64) {
 }
 
 fn a_survivor_may_be_forced_after_the_others_have_started(plan: Plan) {
-    let mut shard = plan.light().manual().start();
+    let mut shard = plan.light().start();
     shard.await_commits(1);
     let logs = shard.converge();
     shard[2].kill();
@@ -89,7 +89,7 @@ fn of_three_restored_replicas_only_one_leads(plan: Plan) {
     let mut shard = plan.light().start();
     let logs = back_up(&mut shard);
     shard.all().for_each(|i| shard[i].wipe());
-    shard.all().for_each(|i| assert!(restore(&shard, i).contains("set raft.bootstrap: manual")));
+    shard.all().for_each(|i| drop(restore(&shard, i)));
     shard.all().for_each(|i| shard.start(i));
     let [_, waiting @ ..] = shard.roles();
     waiting.iter().for_each(|&i| shard.await_advice(i, "data directory"));

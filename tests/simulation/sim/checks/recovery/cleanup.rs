@@ -136,8 +136,8 @@ fn await_complete_shard(world: &mut World) -> Checked {
     let logs = world.cx.shards[SHARD].log.logs(kept);
     let ms = TIMEOUT_MS + catch_up_ms(world, kept);
     world.await_within("all members join and logs commit", ms, |world| {
-        if kept.is_none() && world.cx.plan.has(Feature::ManualBootstrap) {
-            operator::initialize(world, 0);
+        if kept.is_none() {
+            operator::initialize_if_needed(world, SHARD);
         }
         let leads = |it: &&Process| accepts_logs(it) && (kept.is_none() || it.lineage == kept);
         let leader = world.all_running().find(leads).ok_or("nobody leads")?;

@@ -18,6 +18,7 @@ cases! {
     the_example_bank_keeps_its_durable_transactions_on_a_stand_in,
     the_example_bank_spans_three_shards_on_a_stand_in,
     the_example_bank_restarts_on_a_stand_in,
+    a_database_on_disk_waits_for_init_on_a_stand_in,
     dbtest_spans_two_shards_on_a_stand_in,
     dbtest_has_tables_for_24_warehouses_on_a_stand_in,
     dbtest_names_an_error_inside_a_stand_in,
@@ -232,6 +233,21 @@ fn the_example_bank_restarts_on_a_stand_in() {
         shard[0].signal(Signal::TERM);
         shard.shut_down(0);
     }
+}
+
+fn a_database_on_disk_waits_for_init_on_a_stand_in() {
+    let mut shard = Terminals::create();
+    shard.unset("MAKO_RAFT_BOOTSTRAP");
+    shard.configure(1, 2);
+    let mut command = shard.command(0, programs::path("mako_bank"));
+    command.args([shard[0].name(), "shard.yml", "unused.yml", "2", "200"]);
+    command.env("MAKO_RAFT_DATA_DIR", shard.data_dir(0));
+    shard[0].start(&command);
+    shard.await_log(0, "run `mako-raft init -f ");
+    shard.tool("init");
+    await_durable(&shard, &[0], &mut Vec::new());
+    shard[0].signal(Signal::TERM);
+    shard.shut_down(0);
 }
 
 fn dbtest_names_an_error_inside_a_stand_in() {
