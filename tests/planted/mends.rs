@@ -46,7 +46,7 @@ scenarios! {
     a_drain_that_waits_for_nobody: DrainForNobody, "32-", "the drain is over";
     a_deposed_leader_that_is_believed: BelieveDeposedLeader, "33-", "says: admitting incarnation";
     a_seat_that_is_not_given_up: SeatForLife, "23-", "in vain";
-    a_first_move_that_is_waited_for: FirstMoveIsForever, "28-", "p2  sees p2 lead in term 2";
+    a_first_move_that_is_waited_for: FirstMoveIsForever, "28-", "p1  ANNOUNCES: leads";
     submitters_let_in_when_the_leader_restarted: LetInDuringCampaign, "12-", "p1  gate queues";
     submitters_let_in_when_the_preference_changed: LetInDuringCampaign, "17-", "gate queues";
     submitters_let_in_when_another_asked_to_lead: LetInDuringCampaign, "18-", "gate queues";

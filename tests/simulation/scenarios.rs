@@ -47,9 +47,9 @@ macro_rules! scenarios {
 // simulator.
 scenarios! {
     s01_forming_of_three
-    s02_forming_without_one
+    s02_the_shard_waits_for_its_last_voter
     s03_the_designated_process_has_the_first_move
-    s04_others_form_when_the_designated_process_stays_away
+    s04_another_voter_forms_when_the_designated_process_cannot
     s05_early_logs_are_kept
     s06_a_follower_refuses_and_names_the_leader
     s07_the_leader_dies
@@ -76,7 +76,7 @@ scenarios! {
     s28_all_restart_and_the_designated_process_hears_nobody
     s29_an_order_waits_for_its_survivor
     s30_full_of_what_was_never_committed
-    s31_who_has_met_a_formed_run_forms_nothing_else
+    s31_an_empty_majority_waits_behind_a_partition
     s32_the_drain_of_who_never_led
     s33_a_deposed_leader_and_a_member_of_later_times
     s34_the_parent_generation_comes_back
@@ -127,7 +127,7 @@ scenarios! {
     s80_a_witness_with_the_longest_log_hands_over
     s81_a_generation_that_never_reached_its_disk
     s82_a_power_cut_while_the_shard_forms
-    s83_who_alone_kept_a_formation_and_comes_late
+    s83_two_new_disks_wait_for_the_third
     s85_a_learner_is_no_leader
     s86_a_leader_that_was_away_comes_back_as_a_witness
     s87_back_without_memory_after_the_log_was_cut
@@ -152,7 +152,7 @@ mod long {
 
     scenarios! {
         s65_asked_for_again_after_failures
-        s84_three_of_five_form_and_one_forgets
+        s84_empty_disks_wait_for_init
         s93_who_was_silent_before_the_log_was_cut_can_go_on_with_the_leader
         s94_a_witness_leads_whose_log_is_too_short_for_the_last_database
         s99_one_slow_save_serves_two_replicas
