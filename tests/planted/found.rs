@@ -64,6 +64,7 @@ finds! {
     a_leader_that_saves_what_is_not_committed_is_found: SaveAsLeader, Snapshots, 0..20;
     partitions_that_are_saved_at_different_entries_are_found: SaveApart, Snapshots, 4..50;
     a_host_that_loads_over_logs_of_its_own_is_found: LoadOverOwnLogs, Snapshots, 16..116, "", "reload,pause-callback,undo-on-refusal,saves-as-leader";
+    a_host_that_continues_after_a_gap_is_found: ContinueAfterGap, Memory, 0..50, "dropped-log", "watermark,cluster,planned,saves-as-leader,undo-on-refusal,sole-executor";
     a_snapshot_that_is_not_synced_is_found: SnapshotUnsynced, Snapshots, 1..50;
     a_snapshot_replaced_by_an_older_one_is_found: FetchOlder, Snapshots, 201..600, "disks,learners,snapshot", "mixed-disks";
     a_former_leader_that_counts_as_clean_is_found: FormerLeaderIsClean, Snapshots, 0..20;

@@ -41,6 +41,7 @@ bugs! {
     SaveAsLeader,
     SaveApart,
     LoadOverOwnLogs,
+    ContinueAfterGap,
     SnapshotUnsynced,
     FetchOlder,
     FormerLeaderIsClean,

@@ -58,11 +58,11 @@ table! {
             "a diverged bank without snapshots needs a restart, which its shard would not survive",
         ),
         NoExecutor "no-executor" => no_audit(
-            &[("few-voters !watermark", 50), ("!watermark", 10)],
+            &[("few-voters !watermark", 50), ("small-log !snapshots !watermark", 40), ("!watermark", 10)],
             "every ledger lacks logs or has lost one, and the shard allows no restart or adoption",
         ),
         ExecutorEnded "executor-ended" => no_audit(
-            &[("sole-executor", 80)],
+            &[("sole-executor", 85)],
             "the sole executor has ended or has dropped a log, which ends the program's run",
         ),
 

@@ -43,6 +43,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use mako_raft::ids::{ProcessId, RunId};
+use mako_raft::replica::output::Role;
 use mako_raft::types::cluster::Seal;
 
 use super::situations;
@@ -130,6 +131,10 @@ impl Seen {
 
 /// Runs after every turn. `is_observed` says that the process's status is new.
 pub fn after_turn(world: &mut World, id: LifeId, is_observed: bool) -> Checked {
+    // Only a sole executor may stop itself, and its process is about to exit.
+    if world.lives[id].replica.role() == Role::Stopped {
+        return Ok(());
+    }
     outputs::check_account(&world.lives[id])?;
     bank::check_floor(world, id)?;
     backlog::check(world, id)?;

@@ -1,7 +1,7 @@
 //! With a sole executor, no other process ever leads, and a stall costs no log. A restarted executor
 //! stops instead of continuing the history of its predecessor.
 
-use mako_raft::replica::output::Event;
+use mako_raft::replica::output::{Event, Leadership};
 
 use super::exemptions::Exemption;
 use super::{ensure, Violation};
@@ -23,28 +23,37 @@ fn incarnations(world: &World) -> impl Iterator<Item = &Process> {
     world.incarnations(SHARD).filter(|it| is_executor(world, it))
 }
 
-/// Returns whether the event ends the process, as it should.
+/// What the library does in a real process.
+fn exit(world: &mut World, id: LifeId, why: &'static str) {
+    world.after(0, move |world| {
+        if world.lives[id].is_alive() {
+            world.end(id, why);
+        }
+    });
+}
+
+/// Returns whether the event stops the replica, as it should.
 pub fn check_event(world: &mut World, id: LifeId, event: &Event) -> Result<bool, Violation> {
     if !world.cx.plan.has(Feature::SoleExecutor) {
         return Ok(false);
     }
     let life = &world.lives[id];
     let name = || format!("p{}", life.machine);
+    let has_gap = is_executor(world, life) && life.host.ledger().is_some_and(Ledger::has_gap);
     match *event {
         Event::Leader { leader: Some(leader), .. } => {
             let is_right = world.cx.plan.designated == Some(leader);
             ensure(is_right, "only the sole executor is elected", name)?;
         }
+        Event::Leadership(Leadership::Lost) if has_gap => exit(world, id, "it has lost a log"),
         Event::Leadership(_) => {
             let is_fresh = life.account().totals.foreign == 0 && !life.snapshots.has_loaded;
             ensure(is_fresh, "a sole executor continues no earlier history", name)?;
         }
-        Event::Fatal(_) if is_executor(world, life) && incarnations(world).count() > 1 => {
-            world.after(0, move |world| {
-                if world.lives[id].is_alive() {
-                    world.end(id, "it has met the logs of an earlier run");
-                }
-            });
+        Event::Fatal(_)
+            if has_gap || is_executor(world, life) && incarnations(world).count() > 1 =>
+        {
+            exit(world, id, "it has met logs that it has not executed");
             return Ok(true);
         }
         _ => {}

@@ -129,7 +129,7 @@ const NOT_CLEAN: &str = "this database is not clean, or is being saved";
 /// Replaces the obstacle of [`Impediment::AheadOfLog`] for a host without snapshots.
 const NEEDS_RESTART: &str = "the host cannot execute, because its database has transactions that \
     are not in the log; if no other replica takes over, restart a replica whose database has \
-    diverged, so that it replays the log";
+    diverged. It then replays the Raft log, which must not have been compacted";
 
 macro_rules! impediments {
     ($($(#[$doc:meta])* $name:ident: $counts:expr => { $($field:ident: $value:expr),* $(,)? })*) => {
