@@ -52,6 +52,7 @@ fn a_data_directory_of_format_1_opens_with_all_its_logs_and_takes_more() {
         for added in 0..2 {
             assert_eq!(helper::setup(&arguments).unwrap(), ["s102", "s101"]);
             let told = listen_to_all(PARTITIONS);
+            helper::set_on_step_down(helper::OnStepDown::SavesAsLeader);
             helper::setup2(0, 0).unwrap();
             // Kept until this process leads.
             for partition in 0..PARTITIONS {

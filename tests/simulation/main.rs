@@ -18,6 +18,7 @@ mod lasting_faults;
 mod loaded_links;
 mod long_replays;
 mod long_ways;
+mod lost_logs;
 mod old_members;
 mod overload;
 mod own_files;

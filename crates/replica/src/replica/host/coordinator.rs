@@ -184,8 +184,11 @@ impl Host {
         let loses_logs = database.executes_first()
             && self.gate.ends_queue(is_stale)
             && view.outbox.has_queued_transactions();
+        // After a reload, the host also replays logs of this term. A takeover follows those.
+        let has_replayed = database.uses_watermark() || view.dispatcher.streams().is_idle();
         let is_ready = self.gate.awaits_announcement().is_some_and(|since| {
             view.dispatcher.delivered_index() >= since
+                && has_replayed
                 && !loses_logs
                 && !Impediments::new(self, *view).delays_announcement()
         });
