@@ -7,7 +7,8 @@ use crate::harness::programs;
 use crate::shard::Plan;
 
 pub fn run(plan: Plan, old_bank: &Path, old_command: &Path, old_level: u16) {
-    let plan = backup::plan(plan).replicas(2);
+    // Earlier releases would create a shard on disk by themselves, before `init` asks for it.
+    let plan = backup::plan(plan).replicas(2).manual();
     if old_level == 10 {
         exchange_with_0_5_0(&plan, old_bank, old_command);
     } else {
