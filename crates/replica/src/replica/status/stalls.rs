@@ -40,6 +40,9 @@ pub fn diagnose(view: &View) -> Vec<Stall> {
         WaitsFor::Database => own("leads without a complete database"),
         WaitsFor::HandOver => own("is transferring leadership"),
         _ if stalled_ms < view.shard.at_least_round_trips(4, STALL_MS) => Vec::new(),
+        _ if view.impediments.has(Impediment::WrongCluster) => {
+            own("has the wrong cluster file, or none")
+        }
         _ if view.history.is_blocked() => own("cannot spill its backlog (raft.spill_bytes)"),
         WaitsFor::SlowMember | WaitsFor::NeededMember => {
             let holding = view.retention.holding();

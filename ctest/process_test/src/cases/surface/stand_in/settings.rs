@@ -88,6 +88,7 @@ fn a_shard_with_data_does_not_join_a_cluster() {
     for _ in 0..2 {
         start_in_place(&mut shard, 0, 0, 2);
         await_problem(&shard, SINGLE);
+        await_problem(&shard, "stalled: localhost has the wrong cluster file");
         shard.shut_down(0);
 
         start_alone(&mut shard, 0);
