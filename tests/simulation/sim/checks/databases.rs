@@ -14,6 +14,7 @@ use super::completeness::Completeness;
 use super::exemptions::Exemption;
 use super::recovery::ledger::can_save_as_leader;
 use super::{durability, ensure, snapshots, Checked};
+use crate::sim::host::ledger::Ledger;
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::{LifeId, Software, World};
@@ -370,7 +371,8 @@ fn check_another_database(world: &World, gives_up: &Process) -> Checked {
             && life.account().logs() > 0
     };
     // A database that has diverged is of no use, and it reloads as soon as there is a snapshot.
-    let may_have_diverged = gives_up.host.bank().is_some() || gives_up.account().totals.lost > 0;
+    let may_have_diverged =
+        gives_up.host.ledger().is_none_or(Ledger::has_gap) || gives_up.account().totals.lost > 0;
     let has_snapshot = may_have_diverged && is_reloading(gives_up, &gives_up.status);
     // The adopter may have crashed, and left its database with those that load its snapshot.
     let is_adopted =
