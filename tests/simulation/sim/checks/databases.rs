@@ -436,6 +436,11 @@ pub(super) fn check_every_log_is_somewhere(world: &World, number: usize) -> Chec
     let log_of = |life: &Process| {
         let (has_disk, status) = (world.machines[life.machine].has_disk, life.replica.status());
         let first = if has_disk { life.holdings.start + 1 } else { status.first_in_memory.0 };
+        // Between two attempts at a reload, the spill has what is to be replayed after it.
+        let snapshot = &status.snapshot;
+        let will_retry = life.holdings.complete_us.is_some() && snapshot.load_error.is_some();
+        let spilled_after = snapshot.stored.filter(|_| will_retry && snapshot.spilled_bytes > 0);
+        let first = spilled_after.map_or(first, |it| first.min(it.index.0 + 1));
         // A member that has restarted from its disk still has what it acknowledged before.
         let is_same = |it: &&Process| (it.lineage, it.member) == (life.lineage, life.member);
         let acknowledged =
