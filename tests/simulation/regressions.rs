@@ -55,13 +55,15 @@ pub fn newcomer_has_a_seat() -> bool {
     process(&world, 2).has_seat()
 }
 
-/// Two of three are under load, and the third, whose messages take `way_us`, has just started.
+/// Two of three are under load, and the third, whose messages take `way_us`, has just restarted.
 pub fn fast_log_and_a_newcomer(partitions: usize, way_us: u64) -> World {
     let mut plan = Plan { partitions, apply_us: 1, ..Plan::fixed(1, &[]) };
     (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (1_200, 1, 40);
     let mut world = World::new(plan, Detail::Nothing);
     world.network.lines[2] = Line { low_us: way_us, high_us: way_us + 1_000, nanos_per_byte: 1 };
-    (0..2).for_each(|machine| world.start(machine));
+    (0..3).for_each(|machine| world.start(machine));
+    world.expect("a new shard elects a leader", |it| it.executing(0).is_some()).unwrap();
+    world.kill(2, "the operator stops it");
     world.run_ms(1_000).unwrap();
     assert_eq!(world.executing(0), Some(0));
     world.start(2);

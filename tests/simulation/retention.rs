@@ -542,15 +542,16 @@ fn a_new_shard_trims_long_before_its_log_is_half_full() -> Checked {
 }
 
 #[test]
-fn a_new_shard_serves_at_level_0_until_its_last_process_has_offered_level_1() -> Checked {
+fn a_new_shard_serves_at_level_0_until_its_learner_has_offered_level_1() -> Checked {
     for (software, level) in [(Software::FIRST, Level(0)), (Software::CURRENT, Level::LOG_STARTS)] {
-        let mut world = World::new(Plan::fixed(0, &[]), Detail::Nothing);
-        (0..2).for_each(|it| world.start(it));
-        world.expect("two serve", |it| it.has_served_since(0))?;
+        let mut world = World::new(Plan { learners: 1, ..Plan::fixed(0, &[]) }, Detail::Nothing);
+        (0..3).for_each(|it| world.start(it));
+        world.expect("the voters serve", |it| it.has_served_since(0))?;
         assert_eq!(status(&world, 0).level, Some(Level(0)));
-        world.machines[2].software = software;
-        world.start(2);
-        world.expect("the third votes", |it| process(it, 2).votes())?;
+        world.machines[3].software = software;
+        world.start(3);
+        world.expect("the learner is admitted", |it| process(it, 3).has_seat())?;
+        world.run_ms(1_000)?;
         assert_eq!(status(&world, 0).level, Some(level));
     }
     Ok(())

@@ -30,7 +30,6 @@ pub fn bank(seed: u64, features: &[Feature]) -> Plan {
 pub fn started(plan: Plan) -> World {
     let mut world = World::new(plan, Detail::Nothing);
     (0..world.machines.len()).for_each(|machine| world.start(machine));
-    operator::create(&mut world);
     world
 }
 

@@ -131,7 +131,7 @@ fn shard(words: &[&str]) -> Result<World, String> {
         }
     }
     let mut world = World::new(Plan { features: Set::of(&features), ..plan }, Detail::Story);
-    world.cx.has_load = false;
+    (world.cx.has_load, world.gives_init) = (false, false);
     (world.network.tells_late, world.network.has_timeouts) =
         (!words.contains(&"quick-ends"), false);
     Ok(world)

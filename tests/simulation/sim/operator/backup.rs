@@ -266,7 +266,7 @@ pub fn back_up_and_restore(world: &mut World, source: MachineId) -> Struck {
     Ok(true)
 }
 
-/// One at a time, so that the empty processes cannot bootstrap a shard of their own.
+/// Starts the restored process, and then the empty ones one at a time.
 pub(super) fn start_in_turn(world: &mut World, shard: usize, machines: Vec<MachineId>) -> Checked {
     for machine in machines {
         world.machines[machine].is_held = false;
@@ -331,6 +331,10 @@ pub fn lose_shard(world: &mut World, target: MachineId) -> Struck {
         world.machines[machine].is_held = false;
         world.start(machine);
     }
+    world.expect("the lost shard is created again", |world| {
+        super::initialize_if_needed(world, world.voters(number));
+        world.running(number).any(|it| it.status.leader.is_some())
+    })?;
     let halted = |world: &World| -> Vec<MachineId> {
         let is_halted = |it: &&Process| {
             it.status.cluster.as_ref().is_some_and(|it| it.state == ClusterState::Halted)

@@ -55,7 +55,6 @@ pub fn deploy(world: &mut World) -> Checked {
         let delay_us = world.cx.random.within(0, longest_us);
         world.start_after(delay_us, machine);
     }
-    create(world);
     world.every(POLL_US, |world| {
         world.shards().for_each(|shard| tend(world, shard));
         true
@@ -81,24 +80,24 @@ pub fn deploy(world: &mut World) -> Checked {
 /// Repeats `mako-raft init` for each shard that needs it, until that shard has had a leader.
 pub fn create(world: &mut World) {
     let is_new = |world: &World, shard: usize| {
-        world.cx.shards[shard].history.lineages().all(|it| !it.has_led)
+        world.gives_init && world.cx.shards[shard].history.lineages().all(|it| !it.has_led)
     };
     world.every(POLL_US, move |world| {
         for shard in world.shards() {
             if is_new(world, shard) && !world.cx.shards[shard].is_recovering {
-                initialize_if_needed(world, shard);
+                initialize_if_needed(world, world.voters(shard));
             }
         }
         world.shards().any(|shard| is_new(world, shard))
     });
 }
 
-/// Gives `mako-raft init` to the first running voter that would wait for it.
-pub fn initialize_if_needed(world: &mut World, shard: usize) {
+/// Gives `mako-raft init` to the first of these voters that runs and would wait for it.
+pub fn initialize_if_needed(world: &mut World, voters: Vec<MachineId>) {
     let waits = |&it: &MachineId| {
         world.bootstrap_mode(it) == BootstrapMode::Manual && world.awake(it).is_some()
     };
-    if let Some(machine) = world.voters(shard).into_iter().find(waits) {
+    if let Some(machine) = voters.into_iter().find(waits) {
         initialize(world, machine);
     }
 }

@@ -67,6 +67,8 @@ pub struct World {
     /// The faults have stopped, and the operator only completes what has begun.
     pub is_calm: bool,
     pub is_operator_away: bool,
+    /// The operator gives `mako-raft init` to a new shard. A transcript has a command for that.
+    pub gives_init: bool,
     pub struck: Set<Fault>,
     /// The situations that the run is expected to reach, until it has.
     pub awaited: Set<Situation>,
@@ -98,6 +100,7 @@ impl World {
             are_faults_lasting: false,
             is_calm: false,
             is_operator_away: false,
+            gives_init: true,
             struck: Set::default(),
             awaited: Set::default(),
             late_calls: Vec::new(),
@@ -137,6 +140,7 @@ impl World {
             world.verify(checks::observe);
             true
         });
+        super::operator::create(&mut world);
         world
     }
 

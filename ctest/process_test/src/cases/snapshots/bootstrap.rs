@@ -125,7 +125,7 @@ fn replicas_in_a_wrong_directory_wait(plan: Plan) {
 }
 
 fn one_voter_on_disk_makes_those_in_memory_wait_for_init(plan: Plan) {
-    let mut shard = plan.light().storage(Storage::Memory).create();
+    let mut shard = plan.light().storage(Storage::Memory).set("durability", "memory").create();
     (0..2).for_each(|i| shard.start(i));
     shard.start_on_disk(2);
     shard.await_advice(0, "mako-raft init");

@@ -12,7 +12,7 @@ use crate::sim::checks::{ensure, Checked, Violation};
 use crate::sim::operator::{self, careless};
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
-use crate::sim::world::files::{lists, machine_at, machines_in};
+use crate::sim::world::files::{lists, machine_at, machines_in, voters_in};
 use crate::sim::world::{MachineId, Software, World};
 
 /// A cluster is never reckless.
@@ -137,7 +137,8 @@ fn await_complete_shard(world: &mut World) -> Checked {
     let ms = TIMEOUT_MS + catch_up_ms(world, kept);
     world.await_within("all members join and logs commit", ms, |world| {
         if kept.is_none() {
-            operator::initialize_if_needed(world, SHARD);
+            let voters = voters_in(&world.cx.shards[SHARD].history.tables()[0]).collect();
+            operator::initialize_if_needed(world, voters);
         }
         let leads = |it: &&Process| accepts_logs(it) && (kept.is_none() || it.lineage == kept);
         let leader = world.all_running().find(leads).ok_or("nobody leads")?;
