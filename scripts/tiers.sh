@@ -69,6 +69,7 @@ smoke_tests='
   snapshots.a_frozen_leader_reloads_after_compaction snapshot_host
   snapshots.an_adopted_database_replaces_all_others snapshot_host
   snapshots.of_two_drains_ snapshot_host
+  snapshots.replicas_in_a_wrong_directory_wait snapshot_host
   snapshots.rotating_certificates_ snapshot_host
   shards.a_cluster_on_disk_is_restored_at_one_cut bank_host
 '

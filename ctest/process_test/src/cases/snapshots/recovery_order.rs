@@ -44,7 +44,8 @@ fn a_restored_replica_may_start_last_with_a_file_that_has_a_table(plan: Plan) {
 
 /// The saved tables lack one process of the file.
 fn a_restored_replica_may_start_last_despite_saved_tables(plan: Plan) {
-    let mut shard = plan.light().manual().storage(Storage::Memory).start();
+    let plan = plan.light().manual().storage(Storage::Memory);
+    let mut shard = plan.set("durability", "memory").start();
     shard.transfer(0);
     let logs = back_up(&mut shard);
     member(&shard, 0, "remove p2", 0);
