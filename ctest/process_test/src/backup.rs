@@ -171,7 +171,7 @@ impl Bank {
         let mut before = &[][..];
         for shard in copy.iter_mut() {
             before = required(&shard.tool(0, &format!("{restore} {arguments}"), 0));
-            shard.start_on_disk(0);
+            shard.start_restored(0);
         }
         assert_eq!(copy.settle(), copy.money(), "the backup does not conserve money");
         for (shard, acknowledged) in copy.iter().zip(before) {

@@ -94,7 +94,7 @@ pub fn audit_backup(plan: &Plan, shard: &Shard, i: usize) {
     let mut restored = plan.clone().elsewhere().create();
     fs::rename(shard.path("backup"), restored.path("backup")).unwrap();
     restored.tool(0, "restore -f shard.yml -P localhost -r localhost.data backup", 0);
-    restored.start_on_disk(0);
+    restored.start_restored(0);
     restored.leader();
     assert_eq!(acknowledged.missing_on(&restored[0]), 0, "the backup lacks acknowledged transfers");
     restored.all().skip(1).for_each(|i| restored.start(i));

@@ -118,6 +118,15 @@ impl Deployment {
         self.launch(i, "", Storage::Disk);
     }
 
+    /// Starts the replica that a backup was restored for. As in the manual, the other replicas of a
+    /// shard in memory must then choose memory.
+    pub fn start_restored(&mut self, i: usize) {
+        self.start_on_disk(i);
+        if !self.plan.is_on_disk() {
+            self.set("durability", "memory");
+        }
+    }
+
     /// Starts a replica on disk that must refuse to start, and returns its messages.
     pub fn failed_start(&self, i: usize) -> String {
         let mut command = self.command(&self.plan.program(), i);

@@ -37,7 +37,7 @@ pub fn check(plan: &Plan, original: &Shard, (file, logs): (&str, u64), replicas:
         &format!("restore -f shard.yml -P localhost -r localhost.data {}", file.display()),
         0,
     );
-    shard.start_on_disk(0);
+    shard.start_restored(0);
     shard.leader();
     shard.all().skip(1).for_each(|i| shard.start(i));
     shard.await_voters();

@@ -33,7 +33,7 @@ fn restore(shards: &mut Shards, epochs: [u64; 2]) {
         let arguments = "restore -f shard.yml -P localhost -r localhost.data";
         shard.tool(0, &format!("{arguments} {}", file.display()), 0);
         fs::write(shard.path("acknowledged"), "").unwrap();
-        shard.start_on_disk(0);
+        shard.start_restored(0);
         shard.all().skip(1).for_each(|i| shard.start(i));
     }
 }

@@ -63,7 +63,7 @@ fn restore_last(shard: &mut Shard, restored: usize, logs: u64) {
     others.iter().for_each(|&i| shard.start(i));
     shard.assert_stay_empty(&others);
     assert!(restore(shard, restored).contains("The replicas can start in any order"));
-    shard.start_on_disk(restored);
+    shard.start_restored(restored);
     shard.await_voters();
     assert_eq!(shard.converge(), logs);
     let status = shard.tool(restored, "status -f shard.yml --wait 60", 0);
