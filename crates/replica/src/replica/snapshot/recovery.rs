@@ -2,6 +2,7 @@
 
 use crate::ids::{LogIndex, Time};
 use crate::replica::host::Database;
+use crate::storage::memory::ENTRY_OVERHEAD_BYTES;
 use crate::types::snapshot::{Advert, DatabaseState, Epoch, OnStepDown, SnapshotId};
 
 use super::context::View;
@@ -122,8 +123,9 @@ impl Recovery {
             sources.all().filter(|(_, its)| its.database == DatabaseState::Clean && can_save(its));
         let Some(save_ms) = savers.map(|(_, its)| its.last_save_ms).max() else { return available };
         let bytes = save_ms.max(SAVE_MS_MIN).saturating_mul(view.fetched_bytes_per_ms);
-        available
-            .max(LogIndex(view.entries_after.0.saturating_sub(bytes / view.entry_bytes.max(1))))
+        // A new replica has no entries to measure yet.
+        let entry_bytes = view.entry_bytes.max(ENTRY_OVERHEAD_BYTES as u64);
+        available.max(LogIndex(view.entries_after.0.saturating_sub(bytes / entry_bytes)))
     }
 
     /// A leadership transfer waits for a snapshot from its target, the last clean replica.

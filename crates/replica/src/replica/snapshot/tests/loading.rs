@@ -45,6 +45,16 @@ fn a_snapshot_far_before_the_local_log_is_used_only_if_no_replica_can_save() {
 }
 
 #[test]
+fn a_replica_without_entries_does_not_take_them_for_free() {
+    let view = View { entries_after: LogIndex(10_000_000), entry_bytes: 0, has_gap: true, ..at(0) };
+    let mut sources = Sources::default();
+    let advert =
+        Advert { ability: SaveAbility::Now, entries_after: LogIndex(7), ..Advert::default() };
+    sources.record(FIRST, advert, &view);
+    assert!(Recovery::default().oldest_usable(LogIndex(1), &sources, &view).0 > 8_000_000);
+}
+
+#[test]
 fn the_entries_of_a_stalled_peer_are_relied_on_only_if_there_is_no_alternative() {
     let view = View { entries_after: LogIndex(250), has_gap: true, ..at(0) };
     let oldest = |ability, stalled| {
