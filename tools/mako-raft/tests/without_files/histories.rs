@@ -65,7 +65,7 @@ fn the_later_members_win_and_the_operator_can_still_choose_the_founder() {
     append(&[&a], "forked ");
     let b = start_with(&layout, "b", &table);
     until(&layout, 4, "status -f a", "The history of a contradicts that of b. The committed");
-    until(&layout, 0, "backup -f a -o early.backup", "histories contradict each other");
+    until(&layout, 3, "backup -f a -o early.backup", "histories contradict each other");
     let c = start_with(&layout, "c", &table);
     until(&layout, 1, "status -f a", "contradicts that of b, c. Excluded: a.");
     until(&layout, 4, "status -f b", "First back up");
@@ -82,7 +82,7 @@ fn the_later_members_win_and_the_operator_can_still_choose_the_founder() {
 }
 
 #[test]
-fn a_backup_of_the_founder_warns_although_no_replica_knows_of_a_contradiction() {
+fn a_backup_of_the_founder_fails_although_no_replica_knows_of_a_contradiction() {
     let layout = Layout::new();
     let table = grow_and_restore_founder(&layout);
     // Below level 10, a replica does not compare its history.
@@ -96,7 +96,7 @@ fn a_backup_of_the_founder_warns_although_no_replica_knows_of_a_contradiction() 
     fs::write(layout.path("members.yml"), members).unwrap();
     fs::write(layout.path("settings.yml"), settings).unwrap();
     let backup = "backup -f members.yml -f settings.yml -P a -o a.backup";
-    until(&layout, 0, backup, "it may run from an old copy");
+    until(&layout, 3, backup, "it may run from an old copy");
     shut_down([&a, &b]);
 }
 
