@@ -67,7 +67,14 @@ impl Ledger {
             has_snapshots,
             has_files: cx.plan.has(Feature::HostFiles),
             executes_after_commit: cx.plan.has(Feature::Overload),
-            on_step_down: if has_snapshots { cx.plan.on_step_down() } else { OnStepDown::Unknown },
+            on_step_down: match cx.plan.on_step_down() {
+                declared if has_snapshots => declared,
+                // A host without snapshots can say only that it applies logs after their commit.
+                OnStepDown::SavesAsLeader if !cx.plan.has(Feature::Snapshots) => {
+                    OnStepDown::SavesAsLeader
+                }
+                _ => OnStepDown::Unknown,
+            },
             partitions: vec![Partition::default(); cx.plan.partitions],
             author: Author::new(run, cx.plan.partitions),
             reads: HashMap::new(),
@@ -99,7 +106,8 @@ impl Ledger {
             let kind = HostKind::declared(self.on_step_down, plan.has(Feature::Pause));
             HostProfile { kind, has_sole_executor, ..common }
         } else {
-            let kind = if self.has_files { HostKind::AfterCommit } else { HostKind::default() };
+            let kind =
+                if self.executes_first() { HostKind::default() } else { HostKind::AfterCommit };
             HostProfile { kind, has_sole_executor, ..HostProfile::default() }
         })
     }
@@ -210,8 +218,8 @@ impl Ledger {
         let log = self.author.compose(partition, &[], length);
         let print = LogPrint::of(&log);
         let effect = if self.can_undo() { Effect::NONE } else { self.speculation(&[print]) };
+        let has_read = (self.has_snapshots || self.executes_first()) && !self.executes_after_commit;
         let partition = &mut self.partitions[partition];
-        let has_read = (self.has_snapshots || !self.has_files) && !self.executes_after_commit;
         self.reads.extend(print.name.filter(|_| has_read).map(|it| (it, partition.table.slot)));
         partition.table.state = partition.table.state.then(effect);
         partition.batch.push((log, 0));
@@ -365,6 +373,14 @@ impl Ledger {
         match call {
             Call::Announce(Leadership::Gained { .. }) => {
                 (self.leads, self.has_acted_as_leader, self.is_eager) = (true, true, false);
+                // An undeclared host may keep a batch from before, which the library has never seen.
+                if self.on_step_down == OnStepDown::Unknown {
+                    for (log, _) in self.partitions.iter().flat_map(|partition| &partition.batch) {
+                        if let Some(name) = LogPrint::of(log).name {
+                            self.reads.remove(&name);
+                        }
+                    }
+                }
                 cx.count(Count::Start);
             }
             Call::Announce(Leadership::Lost) => {

@@ -135,7 +135,8 @@ fn tend(world: &mut World, number: usize) {
             // The program's run is over.
             Some(_) if world.cx.plan.has(Feature::SoleExecutor) => false,
             Some(ledger) if is_stopped && ledger.has_gap() => {
-                !ledger.has_snapshots() || !advises_adoption(world, number)
+                (!ledger.has_snapshots() || !advises_adoption(world, number))
+                    && !loses_early_logs_at_each_start(world, life)
             }
             Some(ledger) => {
                 ledger.on_step_down() != OnStepDown::Reload
@@ -195,7 +196,7 @@ fn needs_replay(world: &World, shard: usize) -> bool {
 }
 
 /// The host executes from its start, and cannot lead before it has caught up.
-fn loses_early_logs_at_each_start(world: &World, life: &Process) -> bool {
+pub fn loses_early_logs_at_each_start(world: &World, life: &Process) -> bool {
     let starts = world.incarnations(life.shard).rev().filter(|it| it.machine == life.machine);
     let has_lost = |it: &&Process| it.account().announcements == 0 && it.status.lost_accepted;
     starts.take_while(has_lost).count() >= 3

@@ -26,10 +26,18 @@ const PROBE_MS: u64 = 5_000;
 
 pub(super) fn finish(world: &mut World) -> Checked {
     let began_us = world.now();
-    if !await_executor(world)? {
-        return Ok(());
+    // The last host that may execute can still lose a log after the faults, as in a transfer.
+    loop {
+        if !await_executor(world)? {
+            return Ok(());
+        }
+        await_health_or(world, has_no_executor)?;
+        if !has_no_executor(world) {
+            break;
+        }
+        let is_in_time = world.now() - began_us < 4_000 * SETTLE_MS;
+        ensure(is_in_time, "a repaired host keeps executing", || world.summary())?;
     }
-    await_health(world)?;
     world.cx.settled(Phase::Recovery, began_us);
     compaction::check(world)?;
     world.cx.has_load = false;
@@ -70,7 +78,10 @@ fn await_executor(world: &mut World) -> Result<bool, Violation> {
     let advice = operator::status::problem(world, SHARD);
     ensure(advice.starts_with("Err(Failed"), "the status is 1 if no host may execute", || advice)?;
     let can_restart = |it: &Process| {
-        it.host.ledger().is_some_and(Ledger::has_gap) && tolerance::may_crash(world, it.id)
+        it.host.ledger().is_some_and(Ledger::has_gap)
+            && state(it) == DatabaseState::Diverged
+            && !operator::loses_early_logs_at_each_start(world, it)
+            && tolerance::may_crash(world, it.id)
     };
     let can_adopt = world.running(SHARD).all(|it| it.host.saving_ledger().is_some())
         && all_know(world, Level::EPOCHS);
@@ -97,10 +108,19 @@ fn await_commanded_transfer(world: &mut World) -> Checked {
 }
 
 pub fn await_health(world: &mut World) -> Checked {
+    await_health_or(world, |_| false)
+}
+
+fn await_health_or(world: &mut World, has_ended: fn(&World) -> bool) -> Checked {
     // With one entry in a message, a replica catches up slowly.
     let patience = if world.cx.plan.has(Feature::SmallBuffers) { 4 } else { 1 };
-    world
-        .await_within("the shard heals when faults stop", patience * SETTLE_MS, |it| is_healthy(it))
+    world.await_within("the shard heals when faults stop", patience * SETTLE_MS, |it| {
+        if has_ended(it) {
+            Ok(())
+        } else {
+            is_healthy(it)
+        }
+    })
 }
 
 pub fn is_healthy(world: &World) -> Result<(), String> {
