@@ -2,7 +2,7 @@
 
 use mako_raft::ids::Level;
 
-use crate::script::{bank, compacted, process, serving, status as status_of};
+use crate::script::{bank, compacted, compacted_with_spill, process, serving, status as status_of};
 use crate::sim::checks::recovery::alarms::{self, ALARMS_END};
 use crate::sim::checks::recovery::last_fault;
 use crate::sim::checks::Checked;
@@ -32,7 +32,8 @@ fn an_alarm_that_does_not_end_fails_the_run() -> Checked {
 
 #[test]
 fn the_status_gives_the_cause_for_as_long_as_a_host_rejects_snapshots() -> Checked {
-    let mut world = compacted(bank(1, &[]))?;
+    // Without the space, submitters would at times wait for a follower that saves.
+    let mut world = compacted_with_spill(bank(1, &[]), 4 << 20)?;
     world.wipe(2);
     world.machines[2].defects.loads_fail = true;
     operator::reinstall(&mut world, 2);

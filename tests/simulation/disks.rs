@@ -292,7 +292,8 @@ fn a_difference_below_level_8_outlasts_a_restart_on_small_disks() -> Checked {
     world.expect("the status is 0", |it| it.is_serving() && verdict::is_zero(it, 0))?;
     assert!(replay_wrongly(&mut world, 1)?);
     assert_eq!(operator::check(&mut world, 0, 10_000)?, Some(CheckVerdict::Different));
-    limit_space(&mut world, &[0, 1, 2], Some(32));
+    // The leader repeats that entry twice a second, so the disks must hold more logs than that.
+    limit_space(&mut world, &[0, 1, 2], Some(48));
     for seconds in 2..5 {
         assert_eq!(seconds_served(&mut world, seconds)?, seconds);
         (0..3).for_each(|machine| world.kill(machine, "crash"));

@@ -260,7 +260,8 @@ fn a_move_drops_nothing_because_the_commit_in_an_earlier_pause_was_late() -> Che
 
 #[test]
 fn the_last_of_three_leaders_whose_entries_were_lost_is_not_elected_for_ever() -> Checked {
-    let mut plan = Plan::fixed(0, &[]);
+    // Hosts that execute first could not lead again after they have lost logs.
+    let mut plan = Plan::fixed(0, &[Snapshots, SavesAsLeader]);
     (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);
     let mut world = serving(plan)?;
     let paths = [both_ways(&[0], &[1, 2]), both_ways(&[1], &[2])].concat();

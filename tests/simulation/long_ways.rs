@@ -41,6 +41,8 @@ fn lives(way_ms: u64, election_ms: u64, serves_s: u64) {
         failover_ms < 3 * election_ms + 10 * way_ms,
         "{way_ms} ms: failed over after {failover_ms} ms"
     );
+    // Logs that it submitted before its election would be lost, and its database would diverge.
+    world.cx.has_load = false;
     world.start(0);
     step_until(&mut world, 10_000, is_whole);
 }

@@ -67,10 +67,12 @@ fn a_rebuild_that_a_restart_interrupts_is_completed_without_peers() -> Checked {
     world.machines[2].defects.log_us = Some(200_000);
     replace(&mut world, 2);
     step_until(&mut world, 20_000, |it| it.count(Count::Load) == 2);
-    world.run_ms(1_000)?;
+    step_until(&mut world, 20_000, |it| {
+        let now = status(it, 2);
+        now.snapshot.stored.unwrap().index < now.delivered && !now.is_witness
+    });
     let before = status(&world, 2);
     assert_eq!(before.is_recoverable, Some(true));
-    assert!(before.snapshot.stored.unwrap().index < before.delivered, "{before:?}");
     assert!(before.delivered.0 < entries_after(&world, 2), "{before:?}");
 
     (0..3).for_each(|machine| world.kill(machine, "power failure"));

@@ -137,8 +137,11 @@ fn failed_saves_prevent_trimming_and_status_0_until_a_retry_succeeds() -> Checke
 #[test]
 fn a_failed_save_that_is_not_repeated_leaves_no_alarm() -> Checked {
     let mut world = compacted(Plan::fixed(0, &[Feature::Snapshots]))?;
+    // A log that the transfer refused would make the former leader diverge.
+    world.cx.has_load = false;
     operator::prefer(&mut world, 0, Some(1));
     world.expect("the transfer succeeds", |it| it.executing(0) == Some(1) && is_zero(it, 0))?;
+    world.cx.has_load = true;
     assert!(world.poll(60_000, |it| (0..3).all(|id| status(it, id).snapshot.stored.is_none()))?);
     world.kill(2, "crash");
     world.machines[0].defects.saves_fail = true;

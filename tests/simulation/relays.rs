@@ -2,7 +2,7 @@
 
 use mako_raft::types::snapshot::DatabaseState;
 
-use crate::script::{bank, compacted, process, status};
+use crate::script::{bank, compacted_with_spill, process, status};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::faults::links::{both_ways, fail};
 use crate::sim::operator;
@@ -29,7 +29,8 @@ fn plans() -> [Plan; 3] {
 
 /// Replaces p2, with that loss on its links to p1. Returns once it has a database again.
 fn rebuilt(plan: Plan, loss: Option<Loss>, spill_bytes: u64) -> Result<World, Violation> {
-    let mut world = compacted(plan)?;
+    // A source whose save takes seconds needs the space too.
+    let mut world = compacted_with_spill(plan, if loss.is_none() { spill_bytes } else { 0 })?;
     if let Some(loss) = loss {
         world.for_good(|it| fail(it, both_ways(&[1], &[2]), loss, (1, 1), None))?;
     }

@@ -400,7 +400,8 @@ fn the_logs_that_have_waited_for_a_slow_member_do_not_overfill_the_memory() -> C
 #[test]
 fn the_last_database_leads_again_after_its_entries_were_lost_beside_two_witnesses() -> Checked {
     for seed in 0..4 {
-        let features = Plan::fixed(0, &[SmallLog]).features;
+        // A host that executes first could not lead again after it has lost logs.
+        let features = Plan::fixed(0, &[SmallLog, SavesAsLeader]).features;
         let mut world = compacted(Plan { features, ..bank(seed, &[]) })?;
         for id in [1, 2] {
             world.kill(id, "crash");
@@ -560,8 +561,9 @@ fn a_new_shard_serves_at_level_0_until_its_learner_has_offered_level_1() -> Chec
 #[test]
 fn the_last_other_database_is_not_given_up_for_one_that_is_being_removed() -> Checked {
     let mut reached = 0;
-    for slow_member_ms in (200..600).step_by(100) {
-        let mut plan = Plan::fixed(0, &[Snapshots, SavesAsLeader, Discovery]);
+    for (seed, slow_member_ms) in (0..6).flat_map(|seed| [200, 300, 400, 500].map(|ms| (seed, ms)))
+    {
+        let mut plan = Plan::fixed(seed, &[Snapshots, SavesAsLeader, Discovery]);
         (plan.latency_us, plan.timing.tick_ms) = ((100_000, 100_000), 20);
         (plan.timing.election_ms, plan.timing.slow_member_ms) = (1_000, slow_member_ms);
         (plan.limits.log_memory_bytes, plan.load.log_bytes) = (32 << 10, 2_000);

@@ -45,9 +45,14 @@ pub fn serving(plan: Plan) -> Result<World, Violation> {
 }
 
 /// A shard that has dropped the beginning of its Raft log, and keeps no entries for a snapshot.
-pub fn compacted(mut plan: Plan) -> Result<World, Violation> {
+pub fn compacted(plan: Plan) -> Result<World, Violation> {
+    compacted_with_spill(plan, 0)
+}
+
+/// The same with that much space for the entries that arrive during a save or a load.
+pub fn compacted_with_spill(mut plan: Plan, spill_bytes: u64) -> Result<World, Violation> {
     (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (32 << 10, 16 << 10);
-    (plan.timing.absent_ms, plan.spill_bytes) = (2_000, 0);
+    (plan.timing.absent_ms, plan.spill_bytes) = (2_000, spill_bytes);
     let mut world = serving(plan)?;
     world.run_ms(10_000)?;
     assert!(world.executing(0) == Some(0) && process(&world, 0).status.first_in_memory.0 > 1);
