@@ -120,6 +120,16 @@ impl Launcher {
         self.running_mut().is_frozen = is_frozen;
     }
 
+    /// Waits until all threads of a frozen process have stopped, which a busy machine delays.
+    pub fn await_frozen(&self, timeout: Duration) {
+        let is_stopped = |task: fs::DirEntry| {
+            fs::read_to_string(task.path().join("status")).is_ok_and(|it| it.contains("State:\tT"))
+        };
+        wait::until(&format!("{} to freeze", self.name), timeout, || {
+            fs::read_dir(format!("/proc/{}/task", self.pid())).unwrap().flatten().all(is_stopped)
+        });
+    }
+
     /// Sends SIGKILL and reaps the process. Fails if it has already exited.
     #[track_caller]
     pub fn kill(&mut self) {

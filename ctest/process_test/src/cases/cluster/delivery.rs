@@ -267,6 +267,8 @@ fn stuck_callback_is_left_alone() {
 fn full_queue_waits_then_refuses() {
     const WAIT_MS: u64 = 500;
     let settings = format!("queue_bytes: 64KiB\nsubmit_wait_ms: {WAIT_MS}");
+    // A host that executes first would lose its queue with the first dropped log.
+    let settings = settings + "\non_step_down: saves_as_leader";
     let mut cluster = Cluster::new(Shape { partitions: 1, settings, ..Shape::default() });
     // Without a quorum, accepted logs stay in the queue.
     cluster.launch(0);
