@@ -4,7 +4,7 @@
 use mako_raft::replica::output::{Event, Leadership};
 
 use super::exemptions::Exemption;
-use super::{ensure, Violation};
+use super::{ensure, tolerance, Violation};
 use crate::sim::host::ledger::Ledger;
 use crate::sim::operator::status;
 use crate::sim::plan::Feature;
@@ -27,6 +27,8 @@ fn incarnations(world: &World) -> impl Iterator<Item = &Process> {
 fn exit(world: &mut World, id: LifeId, why: &'static str) {
     world.after(0, move |world| {
         if world.lives[id].is_alive() {
+            // A shard in memory may not survive that, and its run is over anyway.
+            world.cx.shards[SHARD].is_tolerated &= tolerance::may_crash(world, id);
             world.end(id, why);
         }
     });

@@ -60,13 +60,16 @@ pub(super) fn finish(world: &mut World) -> Checked {
 }
 
 /// Whether no voter may execute, because each lacks logs or has executed one that is missing.
+/// A leader with such a gap passes leadership only to a database that has not diverged at all.
 pub fn has_no_executor(world: &World) -> bool {
+    let has_gap = |it: &Process| it.host.ledger().is_some_and(Ledger::has_gap);
     let cannot_execute = |it: &Process| {
-        it.host.ledger().is_some_and(Ledger::has_gap) || !has_complete_database(world, it)
+        has_gap(it)
+            || !has_complete_database(world, it)
+            || state(it) == DatabaseState::Diverged && world.leader(SHARD).is_some_and(has_gap)
     };
     let mut voters = world.voters(SHARD).into_iter().map(|it| world.process(it));
-    world.running(SHARD).any(|it| it.host.ledger().is_some_and(Ledger::has_gap))
-        && voters.all(|it| it.is_some_and(cannot_execute))
+    world.running(SHARD).any(has_gap) && voters.all(|it| it.is_some_and(cannot_execute))
 }
 
 /// The operator restarts or adopts a database if no host may execute. Returns false if the shard

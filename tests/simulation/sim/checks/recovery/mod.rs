@@ -25,6 +25,9 @@ use crate::sim::{faults, operator};
 pub fn finish(world: &mut World) -> Checked {
     faults::stop(world);
     if world.cx.shards.iter().any(|it| !it.is_tolerated) {
+        if world.cx.exempt_if(world.cx.plan.has(Feature::SoleExecutor), Exemption::ExecutorEnded) {
+            return Ok(());
+        }
         world.cx.exempt(Exemption::BeyondTolerance);
         return cleanup::run(world);
     }
