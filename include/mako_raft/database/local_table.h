@@ -111,8 +111,9 @@ class LocalTable : public mbta_ordered_index {
 
   // Mako's logs have 16 bits for a length, so the followers would get a truncated value.
   static void check_sizes(const lcdf::Str& key, const std::string& value) {
-    if (view_of(key).size() > kMaxKeyBytes || value.size() > UINT16_MAX) {
-      throw std::invalid_argument("a key can have 1,024 bytes, and an encoded value 65,535");
+    constexpr size_t kMaxEncodedBytes = size_t{UINT16_MAX} + mako::EXTRA_BITS_FOR_VALUE;
+    if (view_of(key).size() > kMaxKeyBytes || value.size() > kMaxEncodedBytes) {
+      throw std::invalid_argument("a key can have at most 1,024 bytes, and a value 65,535");
     }
   }
 
