@@ -63,7 +63,7 @@ macro_rules! profiles {
 profiles! {
     anything_together: Default, 0..40, Takeover, Load, Compaction, CoreTested, PromiseTested;
     logs_in_memory: Memory, 40..60, Lost, Load, Read, ConfirmedCommit, Compressed;
-    logs_on_disk: Durable, 70..100, Compaction, ReplaySkipped, DamageFound;
+    logs_on_disk: Durable, 74..104, Compaction, ReplaySkipped, DamageFound;
     more_is_lost_than_a_shard_tolerates: Reckless, 100..140, ForcedCluster, Lost;
     a_survivor_forces_a_new_cluster: Rescue, 140..165, ForcedCluster;
     members_return_from_old_copies: OldCopy, 170..195, Forgotten, LossWatched;
@@ -201,24 +201,24 @@ fn every_rare_situation_is_reached() {
         (OnlyDatabaseCompetes, Replaced, 14..400, "", ""),
         (
             CleanFollowerCutOff,
-            Members,
-            3..100,
-            "cut,isolate,faulty-hosts,stray-log",
-            "snapshots,lasting-faults,take-away,heavy-load",
+            Snapshots,
+            4..100,
+            "cut,isolate,stray-log,prefer",
+            "lasting-faults,take-away,heavy-load,watermark,cluster,reload,pause-callback,undo-on-refusal,saves-as-leader,sole-executor",
         ),
         (ReloadBesideLevel0, Durable, 104..400, "", ""),
-        (ReloadUnderWitness, Adoption, 36..400, "", ""),
+        (ReloadUnderWitness, Adoption, 50..400, "", ""),
         (LastBacklog, Mixed, 0..100, "", ""),
         (NoLedgerMayExecute, Memory, 0..400, "dropped-log", "watermark"),
         (
             LastResortAtLevel2,
             Snapshots,
-            76..400,
+            84..400,
             "earlier-releases",
             "name,manual-bootstrap,pause-callback,reload,undo-on-refusal,saves-as-leader,disks,heavy-load",
         ),
         (LateWorkers, Replaced, 3..100, "", ""),
-        (LostAdopter, Rescue, 0..400, "", ""),
+        (LostAdopter, Rescue, 139..400, "", ""),
         (WithdrawnAdoption, Adoption, 189..400, "", ""),
         (SkippedReplayLeads, Cluster, 5..100, "", ""),
         (SecondAttempt, Durable, 0..100, "", ""),

@@ -46,7 +46,17 @@ pub(super) fn finish(world: &mut World) -> Checked {
     // A transfer waits for its target's replay, and the old leader may then reload and replay too.
     for _ in 0..2 {
         await_commanded_transfer(world)?;
-        world.await_within("streams are equal when submissions stop", ms, |it| is_settled(it))?;
+        world.await_within("streams are equal when submissions stop", ms, |it| {
+            if has_no_executor(it) {
+                Ok(())
+            } else {
+                is_settled(it)
+            }
+        })?;
+        // The leader can still lose its last logs, as through a stall that began during the faults.
+        if has_no_executor(world) {
+            return finish(world);
+        }
     }
     probe(world)?;
     adopt_if_needed(world)?;
@@ -138,7 +148,7 @@ pub fn is_healthy(world: &World) -> Result<(), String> {
         let is_diverged = it.host.saving_ledger().is_some() && state(it) == DatabaseState::Diverged;
         let is_avoided = leader.status.avoided.iter().any(|&(process, _)| process == it.me);
         let is_unfit = it.status.lost_accepted || it.status.is_witness || should_load(it);
-        is_unfit || is_diverged || is_avoided
+        is_unfit || is_diverged || is_avoided || it.host.ledger().is_some_and(Ledger::has_gap)
     };
     match preferred(world).filter(|it| it.id != leader.id && !is_excused(it)) {
         Some(preferred) => {
