@@ -69,7 +69,12 @@ quick_tier() {
 
 first_tier() {
   local pattern targets
-  pattern=$(awk 'NF { print $1 }' <<<"$smoke_tests" | paste -sd '|')
+  # CMake allows only nine groups in a regular expression, so the group of each line is multiplied out.
+  pattern=$(awk 'NF {
+    split($1, part, /[()]/)
+    count = split(part[2], choice, "|")
+    for (i = 1; i == 1 || i <= count; i++) print "^" part[1] choice[i] part[3]
+  }' <<<"$smoke_tests" | paste -sd '|')
   read -ra targets < <(awk '{ $1 = ""; printf "%s", $0 }' <<<"$smoke_tests")
   need_tools openssl curl
   need_kv_tools
@@ -78,7 +83,7 @@ first_tier() {
   build_rust || return
   start_step "C and C++ build" 10 "${with_tools[@]}" build_tests Debug process_test "${targets[@]}"
   rust_tests
-  await_step "C and C++ build" && ctest_step "C and C++ smoke tests" build/debug 3 -R "^($pattern)"
+  await_step "C and C++ build" && ctest_step "C and C++ smoke tests" build/debug 3 -R "$pattern"
   await_step "simulator tests"
 }
 

@@ -33,7 +33,8 @@ long_rust_tests=(
   remote::table::a_shard_with_forwards_in_the_files
 )
 
-# The C and C++ tests of the first tier. Each line has a pattern for their names, and the CMake targets that they need.
+# The C and C++ tests of the first tier. Each line has a pattern for their names, with at most one group, and
+# the CMake targets that they need.
 smoke_tests='
   surface.c_program c_abi_test
   surface.two_shards_in_one_process two_shards
