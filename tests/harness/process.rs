@@ -6,7 +6,7 @@
 use std::ops::{Deref, DerefMut};
 use std::process::{Child, Command};
 
-use rustix::process::{kill_process, waitpid, Pid, Signal, WaitOptions};
+use rustix::process::{kill_process, waitid, Pid, Signal, WaitId, WaitIdOptions};
 
 /// Carries a replica's command line to the child, one argument per line.
 const REPLICA_ARGUMENTS: &str = "MAKO_RAFT_TEST_REPLICA";
@@ -44,11 +44,12 @@ impl Process {
         Self(command.spawn().unwrap_or_else(|error| panic!("cannot start {command:?}: {error}")))
     }
 
-    /// Sends SIGSTOP, and returns when the process has stopped.
+    /// Sends SIGSTOP, and returns when all threads have stopped, or the process has exited.
     pub fn freeze(&self) {
         let pid = Pid::from_child(&self.0);
         kill_process(pid, Signal::STOP).unwrap();
-        waitpid(Some(pid), WaitOptions::UNTRACED).unwrap();
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(pid), options).unwrap();
     }
 }
 

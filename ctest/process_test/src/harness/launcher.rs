@@ -113,21 +113,15 @@ impl Launcher {
         kill_process(Pid::from_child(&self.running_mut().child), signal).unwrap();
     }
 
-    /// Sends SIGSTOP or SIGCONT.
+    /// Stops the process and waits for that, or sends SIGCONT.
     #[track_caller]
     pub fn set_frozen(&mut self, is_frozen: bool) {
-        self.signal(if is_frozen { Signal::STOP } else { Signal::CONT });
+        if is_frozen {
+            self.running_mut().child.freeze();
+        } else {
+            self.signal(Signal::CONT);
+        }
         self.running_mut().is_frozen = is_frozen;
-    }
-
-    /// Waits until all threads of a frozen process have stopped, which a busy machine delays.
-    pub fn await_frozen(&self, timeout: Duration) {
-        let is_stopped = |task: fs::DirEntry| {
-            fs::read_to_string(task.path().join("status")).is_ok_and(|it| it.contains("State:\tT"))
-        };
-        wait::until(&format!("{} to freeze", self.name), timeout, || {
-            fs::read_dir(format!("/proc/{}/task", self.pid())).unwrap().flatten().all(is_stopped)
-        });
     }
 
     /// Sends SIGKILL and reaps the process. Fails if it has already exited.

@@ -38,9 +38,6 @@ fn restart_eagerly(cluster: &mut Cluster) {
 pub(super) fn set_followers_frozen(cluster: &mut Cluster, is_frozen: bool) {
     for i in [1, 2] {
         cluster[i].set_frozen(is_frozen);
-        if is_frozen {
-            cluster[i].await_frozen(10 * SECOND);
-        }
     }
 }
 
