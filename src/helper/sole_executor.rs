@@ -23,13 +23,12 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The host's declaration. It is kept across a shutdown.
 static DECLARATION: Mutex<Option<Declaration>> = Mutex::new(None);
-/// From `setup` until the next one, if this process is the one that executes.
-static RUN: Mutex<Option<Run>> = Mutex::new(None);
 static IS_FAILING: AtomicBool = AtomicBool::new(false);
 
-#[derive(Clone, Copy)]
 struct Declaration {
     election_codes: Option<ElectionCodes>,
+    /// From `setup` until the next one, if this process is the one that executes.
+    run: Option<Run>,
 }
 
 #[derive(Default)]
@@ -52,7 +51,7 @@ pub fn declare(election_codes: Option<&str>) -> Result<(), HelperError> {
     if directory::known_partitions().is_some() {
         return Err(HelperError::Order(format!("{CALL} must be called before setup")));
     }
-    *locked(&DECLARATION) = Some(Declaration { election_codes });
+    *locked(&DECLARATION) = Some(Declaration { election_codes, run: None });
     Ok(())
 }
 
@@ -61,7 +60,7 @@ pub fn is_declared() -> bool {
 }
 
 pub(super) fn election_codes(settings: &Settings) -> ElectionCodes {
-    match locked(&DECLARATION).and_then(|declaration| declaration.election_codes) {
+    match locked(&DECLARATION).as_ref().and_then(|declaration| declaration.election_codes) {
         Some(declared) if !settings.has_election_codes => declared,
         _ => settings.election_codes,
     }
@@ -70,7 +69,14 @@ pub(super) fn election_codes(settings: &Settings) -> ElectionCodes {
 /// `setup` has succeeded.
 pub(super) fn begin_run(topology: &Topology) {
     let is_designated = topology.groups().iter().any(|group| group.designated == Some(topology.me));
-    *locked(&RUN) = (is_designated && is_declared()).then(Run::default);
+    if let Some(declaration) = &mut *locked(&DECLARATION) {
+        declaration.run = is_designated.then(Run::default);
+    }
+}
+
+/// Returns `None` unless this process is the sole executor.
+fn with_run<T>(action: impl FnOnce(&mut Run) -> T) -> Option<T> {
+    locked(&DECLARATION).as_mut()?.run.as_mut().map(action)
 }
 
 /// `setup` or `setup2` has failed.
@@ -82,10 +88,10 @@ pub fn start_failed(cause: &str) {
 
 /// The host is about to submit an empty log.
 pub(super) fn end_signalled(partition: u32) {
-    if let Some(run) = &mut *locked(&RUN) {
+    with_run(|run| {
         let accepted = directory::port(partition).map_or(0, |port| port.counters().accepted);
         run.ends.entry(partition).or_insert(accepted + 1);
-    }
+    });
 }
 
 pub(super) fn log_refused(partition: u32, reason: &str) {
@@ -109,14 +115,13 @@ pub(super) fn logs_lost(PartitionId(partition): PartitionId, tickets: &Range<u64
 
 /// The replica has stopped itself, so every further log would be dropped.
 pub(super) fn replica_stopped(reason: &str) {
-    if locked(&RUN).is_some() {
+    if with_run(|_| ()).is_some() {
         fail(reason);
     }
 }
 
 fn is_part_of_run(partition: u32, ticket: u64) -> bool {
-    let run = locked(&RUN);
-    run.as_ref().is_some_and(|run| run.ends.get(&partition).is_none_or(|&end| ticket < end))
+    with_run(|run| run.ends.get(&partition).is_none_or(|&end| ticket < end)) == Some(true)
 }
 
 /// Does not return if another thread is ending the process, so that status 0 cannot overtake it.

@@ -38,6 +38,7 @@ impl Replica {
             loaded.former_fingerprints().map(|(addressed_fingerprint, shard_fingerprint)| {
                 MovedFrom { addressed_fingerprint, shard_fingerprint }
             });
+        let data_dir = loaded.data_dir().map(PathBuf::from);
         let topology = loaded.topology;
         let ids = 0..=topology.processes.last().map_or(0, |process| process.id.0);
         name_processes(ids.map(|id| topology.name_of(ProcessId(id)).to_owned()).collect());
@@ -50,7 +51,6 @@ impl Replica {
                 me.name
             ))
         })?;
-        let data_dir = loaded.arguments.data_dir.or(loaded.settings.data_dir);
         let data_dir = data_dir.ok_or_else(|| {
             wrong("no data directory: give -r DIR, or set raft.data_dir".to_owned())
         })?;
