@@ -1,7 +1,8 @@
 //! The certificate with which the command connects to status ports.
 
+use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use mako_raft::config::Configuration;
@@ -16,8 +17,11 @@ pub const CLIENT_CERTIFICATE: &str = "client";
 /// This does not shrink for a short-lived certificate, because weeks may pass between two commands.
 const WARNING_SECONDS: u64 = 30 * 24 * 60 * 60;
 
+/// The expiry times about which this process has warned.
+static WARNED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
+
 /// `None` if the status ports are asked in plaintext.
-pub type Credentials = Result<Option<Arc<StatusClient>>, String>;
+type Credentials = Result<Option<Arc<StatusClient>>, String>;
 
 /// Without `--operator`, any of the shard's certificates on this machine will do. `directory`
 /// replaces the paths in `raft.tls`.
@@ -55,7 +59,8 @@ fn client(files: &TlsFiles, presents_certificate: bool) -> Credentials {
         if now > expires_at {
             return Err(describe("expired"));
         }
-        if now + WARNING_SECONDS >= expires_at {
+        let is_new = || WARNED.lock().expect("nothing panics under this lock").insert(expires_at);
+        if now + WARNING_SECONDS >= expires_at && is_new() {
             crate::complain(&format!("warning: {}", describe("expires")));
         }
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use mako_raft::config::members::{self, Address, MemberTable};
@@ -17,7 +17,7 @@ use mako_raft::shard::report::{Report, Role};
 use mako_raft::types::members::HostAddress;
 use mako_raft::types::tls::Subject;
 
-use super::credentials::{self, Credentials};
+use super::credentials;
 use super::race::{first_answer, Attempt};
 use super::{reported_table, Replicas};
 use crate::ask::{self, Failure, Socket};
@@ -48,7 +48,6 @@ pub struct Routes {
     /// The members in the sections `site`, `process` and `host`.
     written: Option<Topology>,
     certificates: Option<PathBuf>,
-    credentials: OnceLock<Credentials>,
     learned: Mutex<Learned>,
 }
 
@@ -69,7 +68,6 @@ impl Routes {
             given: given.map(|it| (it.process.clone(), it.address.clone())).collect(),
             written: written.map(|it| Topology::of_table(it.clone(), it.members[0].id)),
             certificates: operator::certificates(shard),
-            credentials: OnceLock::new(),
             learned: Mutex::default(),
         }
     }
@@ -206,8 +204,9 @@ impl Routes {
         port: &Address,
         timeout: Duration,
     ) -> Result<Contact, Failure> {
-        let load = || credentials::load(&shard.configuration, self.certificates.as_deref());
-        let client = self.credentials.get_or_init(load).clone().map_err(Failure::Unreached)?;
+        // The files are read for each contact, so that a command that keeps running gets renewals.
+        let client = credentials::load(&shard.configuration, self.certificates.as_deref());
+        let client = client.map_err(Failure::Unreached)?;
         let name = subject.process.clone();
         let (host, tls) = (HostAddress::parse(&port.host), client.map(|it| (it, subject)));
         let address = ask::Address::Remote { host, port: port.port, tls };
