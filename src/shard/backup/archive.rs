@@ -18,6 +18,7 @@ use crate::types::backup::encode_entries;
 /// | `open` | the token (u64) |
 /// | `TOKEN/entries/LINEAGE/AFTER/THROUGH` | batches of those entries, each after its length (u32) |
 /// | `TOKEN/prepare` | the number of a new retained backup (u64), even in a cluster |
+/// | `TOKEN/prepare/small` | the same, but a snapshot may be taken first |
 /// | `TOKEN/REQUEST` | as for `/backup/REQUEST` |
 pub(in crate::shard) fn answer(
     path: &str,
@@ -47,6 +48,7 @@ pub(in crate::shard) fn answer(
             Ok(Answer::Stream(None, Box::new(body)))
         }
         ["prepare"] => backups.retained.begin_alone(instance, Goal::Archive),
+        ["prepare", "small"] => backups.retained.begin_alone(instance, Goal::SmallArchive),
         _ => backups.answer(request, instance).map(Answer::Data),
     }
 }

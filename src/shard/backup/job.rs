@@ -8,13 +8,15 @@ use std::time::{Duration, Instant};
 use super::local::Local;
 use super::spilled;
 use super::transfer::{Contents, Transfer};
-use crate::backup::{self, DirectoryStream, Freshness, RunningReplica as _};
+use crate::backup::{self, DirectoryStream, Freshness, RunningReplica as _, Source as _};
 use crate::replica::Replica;
 use crate::shard::{Error, Instance};
-use crate::types::snapshot::RequestState;
+use crate::types::snapshot::{Manifest, RequestState};
 
 /// The limit for the snapshots of all shards together.
 const PREPARATION_MAX: Duration = Duration::from_secs(3_600);
+/// Fewer bytes of entries are not worth a save.
+const SHRINK_BYTES_MIN: u64 = 64 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How far a backup must reach.
@@ -24,6 +26,8 @@ pub(in crate::shard) enum Goal {
     Present,
     /// The same for an archive, which can also back up one shard of a cluster.
     Archive,
+    /// The same, after a new snapshot if that makes the backup much smaller and disturbs nobody.
+    SmallArchive,
     /// To a confirmed commit index, if there is a leader. The command of 0.5.0 does not wait itself.
     Confirmed,
     /// To the opening of this cluster epoch.
@@ -115,10 +119,27 @@ impl Job {
             backup::ensure_snapshot(&replica)?;
         }
         while !self.has_opened()? {}
-        let source = backup::open_complete(&replica, data_dir)?;
-        let stream = DirectoryStream::new(source, self.epoch())?;
-        let length = stream.measure(|| self.check_cancellation())?;
-        Ok((Contents::Directory(Box::new(stream)), length))
+        let open = || {
+            let source = backup::open_complete(&replica, data_dir)?;
+            let snapshot_bytes = source.holdings().snapshot.as_ref().map_or(0, Manifest::bytes);
+            let stream = DirectoryStream::new(source, self.epoch())?;
+            let length = stream.measure(|| self.check_cancellation())?;
+            Ok::<_, String>((Contents::Directory(Box::new(stream)), length, snapshot_bytes))
+        };
+        let (contents, length, snapshot_bytes) = open()?;
+        let is_mostly_entries = length > 2 * snapshot_bytes + SHRINK_BYTES_MIN;
+        if self.goal != Goal::SmallArchive
+            || !is_mostly_entries
+            || !self.ask(|replica| replica.can_save_unnoticed())?
+        {
+            return Ok((contents, length));
+        }
+        // Its files would keep their space during the save.
+        drop(contents);
+        if let Err(cause) = self.take_snapshot() {
+            log::warn!("backup: continuing without a new snapshot: {cause}");
+        }
+        open().map(|(contents, length, _)| (contents, length))
     }
 
     /// The first call allows the opening. A single shard needs none.

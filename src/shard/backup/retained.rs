@@ -65,7 +65,7 @@ impl Retained {
 
     /// Begins the backup of a single shard, and answers with its number.
     pub fn begin_alone(&mut self, instance: &Arc<Instance>, goal: Goal) -> Result<Answer, String> {
-        if instance.cluster.is_some() && goal != Goal::Archive {
+        if instance.cluster.is_some() && !matches!(goal, Goal::Archive | Goal::SmallArchive) {
             return Err("it belongs to a cluster; give the cluster file".to_owned());
         }
         // After a refusal at this point, a local command opens the files itself.

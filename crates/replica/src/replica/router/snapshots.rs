@@ -40,6 +40,11 @@ impl Replica {
         self.with_snapshots(|snapshots, host, view| snapshots.log_refused(host, kind, view));
     }
 
+    /// Whether some replica could save now without the shard's clients noticing.
+    pub fn can_save_unnoticed(&self) -> bool {
+        self.policy().any_saves_unnoticed(&self.snapshot_view())
+    }
+
     /// Starts the operator's snapshot command. The status shows its result.
     ///
     /// # Errors

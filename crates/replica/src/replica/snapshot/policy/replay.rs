@@ -115,6 +115,12 @@ impl Policy<'_> {
             && (may_block || !self.replay.saves_block)
     }
 
+    /// The same for this replica or any connected one.
+    pub fn any_saves_unnoticed(&self, view: &View) -> bool {
+        self.has_peer_that_saves_unnoticed(view)
+            || self.saves_unnoticed(view.me, &self.advert(view), view)
+    }
+
     fn has_peer_that_saves_unnoticed(&self, view: &View) -> bool {
         self.sources.all().any(|(process, its)| self.saves_unnoticed(process, its, view))
     }
@@ -130,8 +136,7 @@ impl Policy<'_> {
         self.long_replay_ms(view).filter(|_| view.compacts_by_snapshot)?;
         let is_due = self.mark.replay_ms() >= self.replay_limit_ms()
             && !self.is_anyone_saving()
-            && (self.has_peer_that_saves_unnoticed(view)
-                || self.saves_unnoticed(view.me, &self.advert(view), view));
+            && self.any_saves_unnoticed(view);
         Some(if is_due { view.applied } else { self.highest_mark_of_peers(view) })
     }
 
