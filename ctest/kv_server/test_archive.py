@@ -179,6 +179,20 @@ def test_a_clock_that_is_set_back_begins_a_new_chain(archived, program):
     wait_for("a second chain", lambda: len(archive.spans()) == 2)
     archive.command("status")
     assert 0 <= archive.restore("--chain", 1)[0] <= archive.restore()[0] >= acknowledged
+    assert "the clock of this machine differs from that of" in archive.log.read_text()
+
+
+def test_a_routine_backup_of_a_small_database_does_not_repeat_the_raft_log(archived):
+    _, writer, archive = archived()
+    writer.await_writes(200)
+    writer.close()
+    archive.close()
+    # A period of less than a day is also the time between two backups.
+    archive.start(keep="5s")
+    [backup] = wait_for("a second backup", lambda: list(archive.path.glob("*/000002_*.backup")))
+    assert backup.stat().st_size < 20_000, "each of the writes has added 8,000 bytes"
+    archive.await_time(moment := time.time())
+    archive.check_restore(moment, writer.writes)
 
 
 def test_an_archiver_that_was_away_too_long_reports_the_gap(archived):

@@ -73,6 +73,11 @@ impl Summary {
         Self { created_at, holdings, shard_name: None, last, entry_bytes: 0 }
     }
 
+    /// When the backup was begun, in seconds since 1970, by the clock of the machine that wrote it.
+    pub fn created_at(&self) -> u64 {
+        self.created_at
+    }
+
     /// The seconds since the backup was begun.
     pub fn age_seconds(&self) -> u64 {
         now().saturating_sub(self.created_at)

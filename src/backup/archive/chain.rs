@@ -13,7 +13,7 @@ use crate::sys::descriptors;
 
 const FOREIGN: &str = "its contents do not match its name, so it is from another archive or chain";
 
-/// A file that cannot be used.
+/// A file or directory that cannot be used.
 #[derive(Debug)]
 pub struct Damage {
     /// The file.
@@ -48,7 +48,7 @@ impl Chain {
     }
 
     /// The chains in one shard's archive, the oldest first.
-    pub fn all_in(archive: &Path) -> Result<Vec<Self>, String> {
+    pub fn all_in(archive: &Path) -> Result<Vec<Self>, Damage> {
         let mut chains = Vec::new();
         for_each_name(archive, &mut |name| {
             chains
@@ -74,7 +74,7 @@ impl Chain {
     }
 
     /// Visits its files in any order, without collecting them. An unknown name comes as an error.
-    pub fn for_each(&self, visit: &mut dyn FnMut(Result<FileName, &OsStr>)) -> Result<(), String> {
+    pub fn for_each(&self, visit: &mut dyn FnMut(Result<FileName, &OsStr>)) -> Result<(), Damage> {
         for_each_name(&self.path, &mut |name| {
             visit(name.to_str().and_then(FileName::parse).ok_or(name));
         })
@@ -118,6 +118,14 @@ impl Chain {
         Ok(())
     }
 
+    /// Reads a whole file of either kind.
+    pub fn verify(&self, name: &FileName) -> Result<(), Damage> {
+        match name {
+            FileName::Backup(name) => self.verify_backup(name),
+            FileName::Increment(name) => self.verify_increment(name).map(drop),
+        }
+    }
+
     fn open<T>(
         &self,
         name: &dyn fmt::Display,
@@ -132,8 +140,9 @@ impl Chain {
     }
 }
 
-fn for_each_name(directory: &Path, visit: &mut dyn FnMut(&OsStr)) -> Result<(), String> {
-    let failed = |error| format!("cannot list {}: {error}", directory.display());
+fn for_each_name(directory: &Path, visit: &mut dyn FnMut(&OsStr)) -> Result<(), Damage> {
+    let failed =
+        |error| Damage { path: directory.to_owned(), cause: format!("cannot list it: {error}") };
     for entry in descriptors::read_dir(directory).map_err(failed)? {
         visit(&entry.map_err(failed)?.file_name());
     }

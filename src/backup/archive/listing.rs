@@ -24,6 +24,7 @@ pub struct Span {
 }
 
 /// The names in a chain's directory.
+#[derive(Clone)]
 pub struct Listing {
     chain: Chain,
     /// The oldest first.
@@ -40,12 +41,12 @@ impl Listing {
     pub const EXPIRING: &str = "EXPIRING";
 
     /// Lists all files.
-    pub fn of(chain: Chain) -> Result<Self, String> {
+    pub fn of(chain: Chain) -> Result<Self, Damage> {
         Self::of_recent(chain, u64::MAX)
     }
 
     /// Keeps only the increments with the last `count` numbers, so that its memory is bounded.
-    pub fn of_recent(chain: Chain, count: u64) -> Result<Self, String> {
+    pub fn of_recent(chain: Chain, count: u64) -> Result<Self, Damage> {
         let (mut backups, mut increments, mut newest) = (Vec::new(), Vec::new(), 0);
         let (mut foreign, mut unknown, mut is_expiring) = (Vec::new(), Vec::new(), false);
         let trim = |increments: &mut Vec<IncrementName>, newest: u64| {
@@ -213,7 +214,9 @@ impl Listing {
         let oldest = self.backups.first().filter(|it| it.number > 1);
         let is_expired = |name: &IncrementName| oldest.is_some_and(|it| name.through < it.first);
         let mut reached = 0;
-        for name in self.sequence().filter(|it| !is_expired(it)) {
+        let is_being_deleted =
+            |name: &IncrementName| self.is_expiring && oldest.is_some_and(|it| it.replaces(name));
+        for name in self.sequence().filter(|it| !is_expired(it) && !is_being_deleted(it)) {
             let follows_retention = reached == 0 && oldest.is_some_and(|it| name.after <= it.last);
             if name.numbers.0 > reached + 1 && !follows_retention {
                 missing.push(numbered("increment", reached + 1, name.numbers.0 - 1));

@@ -104,6 +104,13 @@ pub struct BackupName {
     pub chain: u32,
 }
 
+impl BackupName {
+    /// Whether no restore to this backup's time, or to a later one, needs that increment.
+    pub fn replaces(&self, increment: &IncrementName) -> bool {
+        increment.chain == self.chain && increment.through <= self.last && increment.to < self.time
+    }
+}
+
 impl fmt::Display for BackupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { number, first, last, time, chain } = self;
@@ -183,6 +190,23 @@ impl FileName {
         match self {
             Self::Backup(name) => name.chain,
             Self::Increment(name) => name.chain,
+        }
+    }
+
+    /// About when it was written.
+    pub fn time(&self) -> u64 {
+        match self {
+            Self::Backup(name) => name.time,
+            Self::Increment(name) => name.to,
+        }
+    }
+}
+
+impl fmt::Display for FileName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Backup(name) => name.fmt(f),
+            Self::Increment(name) => name.fmt(f),
         }
     }
 }

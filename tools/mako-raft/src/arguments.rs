@@ -503,11 +503,17 @@ pub struct Show {
     #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub find: Option<String>,
     /// The chain of an archive; by default, the newest, or with --find all of them
-    #[arg(long, value_name = "NUMBER")]
-    pub chain: Option<u64>,
-    /// The number of entries to print
-    #[arg(long, default_value_t = 20)]
-    pub count: u64,
+    #[arg(long)]
+    pub chain: Option<crate::archive::ChainChoice>,
+    /// The number of entries to print [default: 20]
+    #[arg(long)]
+    pub count: Option<u64>,
+}
+
+impl Show {
+    pub fn count(&self) -> u64 {
+        self.count.unwrap_or(20)
+    }
 }
 
 #[derive(Subcommand)]

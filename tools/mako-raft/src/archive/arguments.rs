@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
+use super::histories::ChainChoice;
+use super::records::{Fingerprint, Retention};
 use super::time::{self, Moment};
 use crate::arguments::Shard;
 
@@ -17,14 +19,14 @@ pub enum Command {
         /// The archive
         directory: PathBuf,
     },
-    /// Exits with 3 if the newest time that can be restored is too old
+    /// Reads what a restore would, and exits with 3 if the newest time that it can reach is too old
     Status {
         /// The archive
         directory: PathBuf,
         /// How old that time may be. An idle shard is recorded once a minute
         #[arg(long, value_name = "DURATION", default_value = "3min", value_parser = time::duration)]
         max_age: Duration,
-        /// Prints metrics for Prometheus instead, and exits with 0 whatever the age is
+        /// Prints metrics for Prometheus from the names of the files, and exits with 0 whatever the age is
         #[arg(long, conflicts_with = "max_age")]
         metrics: bool,
     },
@@ -45,10 +47,14 @@ pub struct Run {
     pub shard: Shard,
     /// The archive, which is created if necessary
     pub directory: PathBuf,
-    /// How far back a restore must be possible, such as 36h or 30d; older files are deleted
-    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = time::duration)]
-    pub keep: Duration,
-    /// Takes a backup at the start, so that later restores do not need a damaged or missing file
+    /// How far back a restore must be possible, such as 36h, 30d or forever; older files are deleted.
+    /// The archive remembers it, and nothing expires until it has been given
+    #[arg(long, value_name = "DURATION")]
+    pub keep: Option<Retention>,
+    /// Accepts this shard in the archive of another that has no name, after a restore with other files
+    #[arg(long, value_name = "FINGERPRINT", value_delimiter = ',')]
+    pub moved_to: Vec<Fingerprint>,
+    /// Takes a backup at the start, without waiting for the daily one
     #[arg(long)]
     pub new_backup: bool,
 }
@@ -63,7 +69,7 @@ pub struct Point {
     /// Restores the entries up to and including this one; mako-raft log show finds it
     #[arg(long, value_name = "INDEX", conflicts_with = "time")]
     pub entry: Option<u64>,
-    /// Chooses among the chains of an archive that have that point; for a cluster, one for each shard
-    #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
-    pub chain: Vec<u64>,
+    /// Chooses a chain of an archive by its number or its directory; for a cluster, one for each shard
+    #[arg(long, value_delimiter = ',')]
+    pub chain: Vec<ChainChoice>,
 }

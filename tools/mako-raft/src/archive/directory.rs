@@ -1,20 +1,24 @@
 //! An archive as a whole: the file `archive.json`, and the chains of one shard or of each `shard-N`.
 
+use std::fmt;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use mako_raft::backup::archive::{Chain, Listing};
+use mako_raft::backup::archive::{Chain, Damage, Listing};
 use mako_raft::backup::{sync_parent, BackupFile, Output as _};
 use serde_json::{json, Value};
+
+use super::error::Error;
+use super::records::{Record as _, Retention};
 
 const MARKER: &str = "archive.json";
 const MARKER_BYTES_MAX: u64 = 64 << 10;
 const FORMAT: u64 = 1;
 
 /// The shard or the cluster that an archive belongs to.
-#[derive(Clone, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Subject {
     /// Empty for a shard without a name.
     pub name: String,
@@ -22,12 +26,12 @@ pub struct Subject {
     pub shards: Option<u16>,
 }
 
-impl Subject {
-    fn describe(&self) -> String {
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.shards, &self.name) {
-            (Some(shards), name) => format!("the cluster {name:?} with {shards} shards"),
-            (None, name) if name.is_empty() => "a shard without a name".to_owned(),
-            (None, name) => format!("the shard {name:?}"),
+            (Some(shards), name) => write!(f, "the cluster {name:?} with {shards} shards"),
+            (None, name) if name.is_empty() => f.write_str("a shard without a name"),
+            (None, name) => write!(f, "the shard {name:?}"),
         }
     }
 }
@@ -44,13 +48,13 @@ impl Archive {
     }
 
     /// A restore must not depend on the marker, so the directories can stand in for it.
-    pub fn open(path: &Path) -> Result<Self, String> {
+    pub fn open(path: &Path) -> Result<Self, Error> {
         if !Self::is_one(path) {
             return Err(match fs::read_dir(path) {
                 Err(error) if error.kind() != ErrorKind::NotADirectory => {
-                    format!("cannot read {}: {error}", path.display())
+                    Error::file("read", path)(error)
                 }
-                _ => format!("{} is not an archive", path.display()),
+                _ => Error::NotAnArchive(path.to_owned()),
             });
         }
         let subject = read_marker(path)?.unwrap_or_else(|cause| {
@@ -65,45 +69,53 @@ impl Archive {
     }
 
     /// Creates it if necessary. No other archiver can use it while the returned file is open.
-    pub fn lock(path: &Path, subject: Subject) -> Result<(Self, File), String> {
-        let (marker, place) = (path.join(MARKER), path.display());
-        let failed = |error: io::Error| format!("cannot use {place}: {error}");
+    pub fn lock(path: &Path, subject: Subject) -> Result<(Self, File), Error> {
+        let (marker, failed) = (path.join(MARKER), Error::file("use", path));
         create_directory(path).map_err(failed)?;
+        check_owner(path)?;
         if !Self::is_one(path) {
             let is_ignored = |name: &str| {
                 name == "lost+found" || name.starts_with('.') || name.starts_with(MARKER)
             };
             let mut names = fs::read_dir(path).map_err(failed)?.flatten().map(|it| it.file_name());
             if let Some(name) = names.find(|it| !is_ignored(&it.to_string_lossy())) {
-                return Err(format!("{place} is neither empty nor an archive: it has {name:?}"));
+                return Err(Error::NotEmpty(path.to_owned(), name));
             }
         }
         if !marker.exists() {
             let text = json!({"format": FORMAT, "name": subject.name, "shards": subject.shards});
-            let mut file = BackupFile::create(&marker, |_| ())?;
+            let mut file = create_file(&marker).map_err(failed)?;
             writeln!(file, "{text}").and_then(|()| file.commit()).map_err(failed)?;
         }
-        let found = read_marker(path)?.map_err(|cause| format!("{cause}; delete that file"))?;
+        let stored = read_marker(path)?.map_err(Error::DamagedMarker)?;
         // A shard can be given a name later.
-        if found != subject && !(found.name.is_empty() && found.shards == subject.shards) {
-            return Err(format!(
-                "{place} is the archive of {}, but the files describe {}; use another directory",
-                found.describe(),
-                subject.describe()
-            ));
+        if stored != subject && !(stored.name.is_empty() && stored.shards == subject.shards) {
+            return Err(Error::OtherSubject { archive: path.to_owned(), stored, given: subject });
         }
         // NFS grants an exclusive lock only to a writer. Some file systems have no locks at all.
         let lock = File::options().write(true).open(&marker).map_err(failed)?;
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
-            return Err(format!("another archiver is writing to {place}"));
+            return Err(Error::Locked(path.to_owned()));
         }
-        let archive = Self { path: path.to_owned(), subject };
+        let archive = Self { path: path.to_owned(), subject: stored };
         archive.shards().iter().try_for_each(|it| create_directory(it)).map_err(failed)?;
         Ok((archive, lock))
     }
 
     pub fn is_cluster(&self) -> bool {
         self.subject.shards.is_some()
+    }
+
+    pub fn retention(&self) -> Result<Retention, Error> {
+        Ok(Retention::read(&self.path)?.unwrap_or(Retention::Forever))
+    }
+
+    /// Stores the retention if one is given, and returns the one that now applies.
+    pub fn update_retention(&self, given: Option<Retention>) -> Result<Retention, Error> {
+        if let Some(retention) = given {
+            retention.store(&self.path)?;
+        }
+        self.retention()
     }
 
     /// The directory of each shard's chains.
@@ -115,9 +127,9 @@ impl Archive {
     }
 
     /// For each shard, its chains from the oldest on.
-    pub fn list(&self) -> Result<Vec<Vec<Listing>>, String> {
+    pub fn list(&self) -> Result<Vec<Vec<Listing>>, Error> {
         let of_shard = |path: &PathBuf| Chain::all_in(path)?.into_iter().map(Listing::of).collect();
-        self.shards().iter().map(of_shard).collect()
+        Ok(self.shards().iter().map(of_shard).collect::<Result<_, Damage>>()?)
     }
 }
 
@@ -127,19 +139,41 @@ pub fn create_directory(path: &Path) -> io::Result<()> {
     sync_parent(path)
 }
 
+/// It gets its name when it is committed.
+pub fn create_file(path: &Path) -> io::Result<BackupFile> {
+    BackupFile::create(path, |_| ()).map_err(io::Error::other)
+}
+
+/// Only their owner can read an archive's files, so they must all have the same one.
+fn check_owner(archive: &Path) -> Result<(), Error> {
+    let (marker, user) = (archive.join(MARKER), rustix::process::geteuid());
+    // An ordinary user may begin an archive in a directory that another has opened to them.
+    let model = if marker.exists() || !user.is_root() { &marker } else { archive };
+    let Ok(owner) = model.metadata().map(|metadata| metadata.uid()) else { return Ok(()) };
+    // Some file systems give new files another owner than the process has.
+    let owner_of_new_file = || {
+        let probe = archive.join(format!(".owner-{}", std::process::id()));
+        let metadata = File::create_new(&probe).ok()?.metadata();
+        let _ = fs::remove_file(probe);
+        Some(metadata.ok()?.uid())
+    };
+    if owner == user.as_raw() || owner_of_new_file() == Some(owner) {
+        return Ok(());
+    }
+    Err(Error::OtherOwner(model.to_owned(), owner))
+}
+
 fn shard_path(archive: &Path, shard: u16) -> PathBuf {
     archive.join(format!("shard-{shard}"))
 }
 
 /// The outer error means that this version must not use the archive, and the inner one damage.
-fn read_marker(archive: &Path) -> Result<Result<Subject, String>, String> {
+fn read_marker(archive: &Path) -> Result<Result<Subject, Damage>, Error> {
     let (path, mut text) = (archive.join(MARKER), String::new());
-    let place = path.display();
+    let damaged = |cause: &str| Ok(Err(Damage { path: path.clone(), cause: cause.to_owned() }));
     match File::open(&path).and_then(|it| it.take(MARKER_BYTES_MAX).read_to_string(&mut text)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            return Ok(Err(format!("{place} is missing")))
-        }
-        Err(error) => return Ok(Err(format!("cannot read {place}: {error}"))),
+        Err(error) if error.kind() == ErrorKind::NotFound => return damaged("it is missing"),
+        Err(error) => return damaged(&format!("cannot read it: {error}")),
         Ok(_) => {}
     }
     let marker: Value =
@@ -147,9 +181,7 @@ fn read_marker(archive: &Path) -> Result<Result<Subject, String>, String> {
     let shards = marker["shards"].as_u64().and_then(|it| it.try_into().ok()).filter(|&it| it > 0);
     match (marker["format"].as_u64(), marker["name"].as_str()) {
         (Some(FORMAT), Some(name)) => Ok(Ok(Subject { name: name.to_owned(), shards })),
-        (Some(format), _) if format > FORMAT => {
-            Err(format!("{place} names format {format}, which needs a later version"))
-        }
-        _ => Ok(Err(format!("{place} is damaged"))),
+        (Some(format), _) if format > FORMAT => Err(Error::LaterFormat(path, format)),
+        _ => damaged("it is damaged"),
     }
 }

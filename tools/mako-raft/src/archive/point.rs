@@ -3,24 +3,29 @@
 //! All those files are read once first. If one is damaged, the choice is repeated without it.
 
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use mako_raft::backup::archive::{
-    BackupName, ClusterCut, ConfirmedCommit, Damage, Listing, NoCut, Prefix,
+    BackupName, ChainName, ClusterCut, ConfirmedCommit, Damage, Listing, NoCut, Prefix,
 };
 use mako_raft::backup::{Item, Replay};
 use mako_raft::ids::LogIndex;
 use mako_raft::types::cluster::Place;
 use raft::eraftpb::Entry;
 
-use super::report::{common_spans, newest_chain};
+use super::histories::{ask_for_chain, caveat, last_chains, ChainChoice};
+use super::report::{common_spans, newest_span};
 use super::{time, Archive, Point};
 use crate::backup::Progress;
 use crate::Unfinished;
 
+const SAME_TIME: &str = "all shards of a cluster must be restored to the same time";
+
 #[derive(Clone, Copy)]
 enum Goal {
     Time(u64),
+    /// The last time of this chain.
+    End(ChainName, u64),
     Entry(LogIndex),
 }
 
@@ -54,22 +59,23 @@ pub fn choose(
     point: &Point,
     place: Option<&Place>,
 ) -> Result<(Replay<'static>, String), Unfinished> {
-    let mut shards = archive.list()?;
-    check_request(archive, &shards, point, place)?;
-    let mut chains = point.chain.clone();
+    let all = archive.list()?;
+    check_place(archive, point, place)?;
+    let mut shards = select_chains(&all, point)?;
+    check_cluster_time(archive, &shards, point)?;
     let goal = match (point.time, point.entry) {
         (Some(moment), _) => Goal::Time(moment.time),
         (None, Some(entry)) => Goal::Entry(LogIndex(entry)),
         (None, None) => {
-            let listing = listing_for(&shards[0], None, chains.first().copied())?;
-            chains = vec![listing.chain().name().number];
-            Goal::Time(listing.end().unwrap_or(0))
+            let newest = listing_for(&shards[0], None, None)?;
+            Goal::End(newest.chain().name(), newest.end().unwrap_or(0))
         }
     };
     let (own, mut is_too_early) = (place.map_or(0, |it| it.shard.into()), false);
     loop {
-        let path = match attempt(&shards, &chains, goal, place.is_some(), own) {
-            Ok(chosen) => return Ok(chosen),
+        let path = match attempt(&shards, goal, place.is_some(), own) {
+            Ok((replay, note, _)) if note.is_empty() => return Ok((replay, note)),
+            Ok((replay, note, chosen)) => return Ok((replay, note + &caveat(&all[own], chosen))),
             Err(Obstacle::Damaged(damage)) => {
                 crate::complain(&format!("warning: {damage}"));
                 damage.path
@@ -84,83 +90,119 @@ pub fn choose(
                             depends on later entries of another. Choose a time a few seconds later";
                 return Err(format!("{text}. Nothing was changed.").into());
             }
-            Err(Obstacle::Unavailable) => {
-                return Err(refusal(&archive.list()?, &shards, goal).into())
-            }
+            Err(Obstacle::Unavailable) => return Err(refusal(&all, &shards, goal).into()),
             Err(Obstacle::Refused(refusal)) => return Err(refusal),
         };
-        shards.iter_mut().flatten().for_each(|listing| listing.exclude(&path));
+        exclude(shards.iter_mut().flatten(), &path);
     }
 }
 
-/// The chain with this number, or else the one that has `time`, or else the newest.
+/// The newest time to which one shard can be restored. It reads the files for that, and drops the
+/// damaged ones from the listings.
+pub fn verify_newest(chains: &mut [Listing], damaged: &mut Vec<Damage>) -> Option<u64> {
+    loop {
+        let (listing, span) = newest_span(chains)?;
+        let route = locate(std::slice::from_ref(listing), Goal::Time(span.to));
+        match route.and_then(|route| Ok(route.verify()?)) {
+            Ok(()) => return Some(span.to),
+            Err(Obstacle::Damaged(damage)) => {
+                exclude(chains.iter_mut(), &damage.path);
+                damaged.push(damage);
+            }
+            Err(_) => return None,
+        }
+    }
+}
+
+fn exclude<'a>(chains: impl Iterator<Item = &'a mut Listing>, path: &Path) {
+    for listing in chains {
+        listing.exclude(path);
+    }
+}
+
+/// The chosen chain, or else the one that has `time`, or else the newest that has been written.
 pub fn listing_for(
     chains: &[Listing],
     time: Option<u64>,
-    number: Option<u64>,
+    choice: Option<ChainChoice>,
 ) -> Result<&Listing, Unfinished> {
+    if let Some(choice) = choice {
+        return choice.select(chains);
+    }
     let has_time = |it: &&Listing| time.is_some_and(|time| it.sequence().any(|it| it.from <= time));
-    Ok(match number {
-        Some(number) => {
-            (chains.iter().find(|it| it.chain().name().number == number)).ok_or_else(|| {
-                format!("the archive has no chain {number}; see mako-raft archive list")
-            })
+    let newest = || chains.iter().rfind(|listing| listing.end().is_some());
+    Ok(chains.iter().rfind(has_time).or_else(newest).ok_or("the archive is empty".to_owned())?)
+}
+
+fn check_place(archive: &Archive, point: &Point, place: Option<&Place>) -> Result<(), Unfinished> {
+    let count = archive.shards().len();
+    let objection = match (archive.subject.shards, place.map(|it| it.shards)) {
+        (Some(_), None) => "the archive of a cluster needs files with raft.cluster".to_owned(),
+        (None, Some(_)) => format!("{SAME_TIME}, so give the archive of the whole cluster"),
+        (Some(theirs), Some(ours)) if theirs != ours => {
+            format!("the archive has {theirs} shards, but the files describe {ours}")
         }
-        None => (chains.iter().rfind(has_time).or_else(|| newest_chain(chains)))
-            .ok_or_else(|| "the archive is empty".to_owned()),
-    }?)
+        _ if ![0, count].contains(&point.chain.len()) => {
+            format!("--chain needs {count} number(s), one for each shard")
+        }
+        _ => return Ok(()),
+    };
+    Err(Unfinished::Arguments(objection))
+}
+
+/// For each shard, the chains that the restore may use.
+fn select_chains(all: &[Vec<Listing>], point: &Point) -> Result<Vec<Vec<Listing>>, Unfinished> {
+    if !point.chain.is_empty() {
+        let chosen = all.iter().zip(&point.chain);
+        return chosen.map(|(chains, choice)| Ok(vec![choice.select(chains)?.clone()])).collect();
+    }
+    let candidates: Vec<_> = all.iter().map(|chains| last_chains(chains)).collect();
+    if point.time.is_some() || point.entry.is_some() || candidates.iter().all(|it| it.len() <= 1) {
+        return Ok(all.to_vec());
+    }
+    let cause = "The archive has several histories, and each may have acknowledged logs that the \
+                 others lack";
+    Err(ask_for_chain(cause, &candidates.concat()))
 }
 
 /// Each shard of a cluster is restored by a command of its own, and all must find the same cut.
-fn check_request(
+fn check_cluster_time(
     archive: &Archive,
     shards: &[Vec<Listing>],
     point: &Point,
-    place: Option<&Place>,
 ) -> Result<(), Unfinished> {
-    let rule = "all shards of a cluster must be restored to the same time";
-    let objection = match (archive.subject.shards, place.map(|it| it.shards), point.time) {
-        (Some(_), None, _) => "the archive of a cluster needs files with raft.cluster".to_owned(),
-        (None, Some(_), _) => format!("{rule}, so give the archive of the whole cluster"),
-        (Some(theirs), Some(ours), _) if theirs != ours => {
-            format!("the archive has {theirs} shards, but the files describe {ours}")
+    let objection = match point.time {
+        _ if !archive.is_cluster() => return Ok(()),
+        Some(moment) if !moment.is_relative => return Ok(()),
+        Some(moment) => {
+            format!("{SAME_TIME}, so use --time {} for each", time::format(moment.time))
         }
-        (Some(_), _, Some(moment)) if moment.is_relative => {
-            format!("{rule}, so use --time {} for each", time::format(moment.time))
-        }
-        (Some(_), _, None) => match common_spans(shards).last() {
-            Some(span) => format!("{rule}; the latest is --time {}", time::format(*span.end())),
-            None => format!("{rule}, and the archive has none yet"),
+        None => match common_spans(shards).last() {
+            Some(span) => {
+                format!("{SAME_TIME}; the latest is --time {}", time::format(*span.end()))
+            }
+            None => format!("{SAME_TIME}, and the archive has none yet"),
         },
-        _ if ![0, shards.len()].contains(&point.chain.len()) => {
-            format!("--chain needs {} number(s), one for each shard", shards.len())
-        }
-        _ => {
-            let mut chosen = shards.iter().zip(&point.chain);
-            return chosen.try_for_each(|(all, &it)| listing_for(all, None, Some(it)).map(drop));
-        }
     };
     Err(Unfinished::Arguments(objection))
 }
 
 fn attempt(
     shards: &[Vec<Listing>],
-    chains: &[u64],
     goal: Goal,
     is_cluster: bool,
     own: usize,
-) -> Result<(Replay<'static>, String), Obstacle> {
-    let routes = shards.iter().enumerate().map(|(at, it)| locate(it, chains.get(at), goal));
-    let routes = routes.collect::<Result<Vec<_>, _>>()?;
+) -> Result<(Replay<'static>, String, &Listing), Obstacle> {
+    let routes = shards.iter().map(|chains| locate(chains, goal)).collect::<Result<Vec<_>, _>>()?;
     let route = &routes[own];
     let end = if is_cluster {
         end_in_cluster(&routes, own)?
     } else {
-        read(route.replay()?, &mut |_| ControlFlow::Continue(())).map(|()| route.end)?
+        route.verify().map(|()| route.end)?
     };
     let began = routes.iter().filter_map(|it| Some(it.commit?.began)).min();
     let note = match (goal, began) {
-        (Goal::Time(time), Some(began)) => format!(
+        (Goal::Time(time) | Goal::End(_, time), Some(began)) => format!(
             "It has everything that was acknowledged before {}, and nothing that was committed \
              after {}.\n",
             time::format(began),
@@ -168,19 +210,15 @@ fn attempt(
         ),
         _ => String::new(),
     };
-    Ok((route.listing.replay(&route.backup, end)?, note))
+    Ok((route.listing.replay(&route.backup, end)?, note, route.listing))
 }
 
-fn locate<'a>(
-    chains: &'a [Listing],
-    number: Option<&u64>,
-    goal: Goal,
-) -> Result<Route<'a>, Obstacle> {
+fn locate(chains: &[Listing], goal: Goal) -> Result<Route<'_>, Obstacle> {
     let mut found = Vec::new();
-    for listing in chains.iter().filter(|it| number.is_none_or(|&n| it.chain().name().number == n))
-    {
+    for listing in chains {
         match goal {
-            Goal::Time(time) => {
+            Goal::End(name, _) if name != listing.chain().name() => {}
+            Goal::Time(time) | Goal::End(_, time) => {
                 found.extend(listing.commit_at(time)?.map(|it| (listing, it.index, Some(it))));
             }
             Goal::Entry(end) => found.extend(listing.backup_for(end).map(|_| (listing, end, None))),
@@ -193,16 +231,15 @@ fn locate<'a>(
             Ok(Route { listing, backup, end, commit })
         }
         _ => {
-            let names: Vec<String> =
-                found.iter().map(|it| it.0.chain().path().display().to_string()).collect();
             let cause = match goal {
-                Goal::Time(_) => {
-                    "that time is ambiguous, because the archiver's clock was set back"
+                Goal::Time(_) | Goal::End(..) => {
+                    "Several chains have that time, because a clock was set back or they are from \
+                     two archivers"
                 }
-                Goal::Entry(_) => "that entry is ambiguous, because several chains have one",
+                Goal::Entry(_) => "Several chains have such an entry",
             };
-            let text = format!("{cause}: {}. Choose a number with --chain", names.join(", "));
-            Err(Obstacle::Refused(Unfinished::Arguments(text)))
+            let candidates: Vec<_> = found.iter().map(|(listing, ..)| *listing).collect();
+            Err(Obstacle::Refused(ask_for_chain(cause, &candidates)))
         }
     }
 }
@@ -210,6 +247,10 @@ fn locate<'a>(
 impl Route<'_> {
     fn replay(&self) -> Result<Replay<'static>, Damage> {
         self.listing.replay(&self.backup, self.end)
+    }
+
+    fn verify(&self) -> Result<(), Damage> {
+        read(self.replay()?, &mut |_| ControlFlow::Continue(()))
     }
 
     fn too_new(&self) -> Obstacle {
@@ -281,7 +322,7 @@ fn read(
 fn refusal(all: &[Vec<Listing>], usable: &[Vec<Listing>], goal: Goal) -> String {
     let mut lines: Vec<String> = all.iter().flatten().flat_map(Listing::missing).collect();
     match goal {
-        Goal::Time(time) => {
+        Goal::Time(time) | Goal::End(_, time) => {
             let spans = common_spans(usable);
             let before = spans.iter().map(|it| *it.end()).filter(|&it| it < time).max();
             let after = spans.iter().map(|it| *it.start()).filter(|&it| it > time).min();

@@ -7,6 +7,9 @@ use std::time::Duration;
 use mako_raft::backup::archive::{Listing, Span};
 use mako_raft::helper::status::human_age;
 
+use super::error::Error;
+use super::histories::last_chains;
+use super::point::verify_newest;
 use super::{time, Archive};
 use crate::backup::Progress;
 use crate::status::printable;
@@ -54,17 +57,25 @@ pub fn verify(archive: &Archive) -> Result<String, Unfinished> {
     Ok(text)
 }
 
-pub fn status(archive: &Archive, max_age: Duration) -> Result<String, Unfinished> {
-    let (shards, now) = (archive.list()?, time::now());
-    let Some(newest) = shards.iter().map(|it| newest_time(it)).min().flatten() else {
-        return Err(Unfinished::NotYet("The archive cannot restore any time yet.".to_owned()));
+pub fn status(archive: &Archive, max_age: Duration, now: u64) -> Result<String, Unfinished> {
+    let (mut shards, mut damaged) = (archive.list()?, Vec::new());
+    let newest = shards.iter_mut().map(|chains| verify_newest(chains, &mut damaged)).min();
+    let mut text: String = damaged.iter().map(|damage| format!("{damage}\n")).collect();
+    let Some(newest) = newest.flatten() else {
+        text += "The archive cannot restore any time yet.";
+        return Err(Unfinished::NotYet(text));
     };
     let (age, side) = (now.abs_diff(newest), if newest <= now { "ago" } else { "in the future" });
-    let mut text = format!(
-        "The newest time that can be restored is {}, {} {side}.\n",
+    let _ = writeln!(
+        text,
+        "The newest time that can be restored is {}, {} {side}.\n{}",
         time::format(newest),
-        human_age(age / 1_000)
+        human_age(age / 1_000),
+        archive.retention()?.describe()
     );
+    if shards.iter().any(|chains| last_chains(chains).len() > 1) {
+        text += "It has several histories, so a restore needs --time or --chain.\n";
+    }
     if let gaps @ 1.. = shards.iter().map(|it| recent_gaps(it, now)).sum::<usize>() {
         let _ = writeln!(text, "Gaps in the last day: {gaps}; see mako-raft archive list.");
     }
@@ -77,8 +88,8 @@ pub fn status(archive: &Archive, max_age: Duration) -> Result<String, Unfinished
 }
 
 /// A time and not an age, so that the alert also fires if nothing refreshes these.
-pub fn metrics(archive: &Archive) -> Result<String, String> {
-    let (shards, now, mut text) = (archive.list()?, time::now(), String::new());
+pub fn metrics(archive: &Archive, now: u64) -> Result<String, Error> {
+    let (shards, mut text) = (archive.list()?, String::new());
     let name = match archive.subject.name.as_str() {
         "" => archive.path.to_string_lossy(),
         name => name.into(),
@@ -94,17 +105,12 @@ pub fn metrics(archive: &Archive) -> Result<String, String> {
     gauge(
         "mako_raft_archive_newest_timestamp_seconds",
         "The newest time that can be restored, or 0.",
-        &|chains| newest_time(chains).unwrap_or(0) / 1_000,
+        &|chains| newest_span(chains).map_or(0, |(_, span)| span.to / 1_000),
     );
     gauge("mako_raft_archive_gaps", "The gaps that have ended in the last day.", &|chains| {
         recent_gaps(chains, now) as u64
     });
     Ok(text)
-}
-
-/// A chain that was begun but never written does not count.
-pub fn newest_chain(chains: &[Listing]) -> Option<&Listing> {
-    chains.iter().rfind(|it| it.end().is_some())
 }
 
 /// The periods that every shard has, ordered by their ends.
@@ -126,8 +132,8 @@ fn spans_of(chains: &[Listing]) -> Vec<Span> {
 }
 
 /// By the order of the chains, because the clock may have been set back.
-fn newest_time(chains: &[Listing]) -> Option<u64> {
-    chains.iter().rev().find_map(|it| Some(it.spans().last()?.to))
+pub fn newest_span(chains: &[Listing]) -> Option<(&Listing, Span)> {
+    chains.iter().rev().find_map(|listing| Some((listing, listing.spans().pop()?)))
 }
 
 fn recent_gaps(chains: &[Listing], now: u64) -> usize {

@@ -1,43 +1,31 @@
 //! Restores, reports and the upkeep, on archives in which second N has confirmed entry 10 N.
 
+use std::assert_matches;
 use std::fs::{self, File};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use bytes::Bytes;
 use mako_raft::backup::archive::{
     BackupName, Chain, ChainName, ConfirmedCommit, IncrementHeader, IncrementName, IncrementWriter,
     Listing, Reason,
 };
-use mako_raft::backup::{copy, Source};
+use mako_raft::backup::copy;
 use mako_raft::ids::{LogIndex, PartitionId};
 use mako_raft::types::backup::Holdings;
-use mako_raft::types::snapshot::Provenance;
-use raft::eraftpb::Entry;
+use mako_raft::types::snapshot::{Manifest, Provenance};
 
 use super::directory::Subject;
-use super::run::upkeep;
+use super::error::Error;
+use super::records::Retention;
+use super::run::tests::emulated;
+use super::run::{retention, upkeep};
 use super::time::{self, Moment};
-use super::{choose, report, Archive, Point};
+use super::{choose, report, Archive, ChainChoice, Point};
 use crate::backup::directory_tests::{entry, snapshot};
+use crate::backup::restored_lineage;
 
 const HOUR_MS: u64 = 3_600_000;
-
-struct Replica(Holdings, Option<Bytes>);
-
-impl Source for Replica {
-    fn holdings(&self) -> &Holdings {
-        &self.0
-    }
-
-    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
-        Ok((after.0 + 1..=self.0.commit.0).map(entry).collect())
-    }
-
-    fn piece(&mut self, _: PartitionId) -> Result<Option<Bytes>, String> {
-        Ok(self.1.take())
-    }
-}
 
 fn commit(second: u64) -> ConfirmedCommit {
     ConfirmedCommit {
@@ -66,7 +54,16 @@ impl Files {
         seconds: RangeInclusive<u64>,
         backups: &[u64],
     ) -> [Vec<PathBuf>; 2] {
-        let name = ChainName { number, reason: Reason::Start, lineage: 7, id: number as u32 };
+        let name = ChainName { number, reason: Reason::Gap, lineage: 7, id: number as u32 };
+        self.add_named_chain(name, seconds, backups)
+    }
+
+    fn add_named_chain(
+        &self,
+        name: ChainName,
+        seconds: RangeInclusive<u64>,
+        backups: &[u64],
+    ) -> [Vec<PathBuf>; 2] {
         let (chain, start) = (Chain::new(&self.archive.path, name), *seconds.start());
         fs::create_dir(chain.path()).unwrap();
         let (mut increments, mut stored, mut backup) = (Vec::new(), Vec::new(), String::new());
@@ -76,7 +73,7 @@ impl Files {
             let numbers = (number, number);
             let header = IncrementHeader {
                 chain: name.id,
-                lineage: 7,
+                lineage: name.lineage,
                 numbers,
                 after,
                 commits,
@@ -92,17 +89,23 @@ impl Files {
                 backup = BackupName { number, first, last, time: second * 1_000, chain: name.id }
                     .to_string();
                 stored.push(chain.file(&backup));
-                let snapshot = Some(snapshot(first.0, Provenance::Clean));
+                let snapshot = Some(Manifest {
+                    lineage: name.lineage,
+                    ..snapshot(first.0, Provenance::Clean)
+                });
                 let partitions = vec![PartitionId(0)];
                 let holdings = Holdings {
-                    lineage: 7,
+                    lineage: name.lineage,
                     partitions,
                     entries_after: first,
                     commit: last,
                     snapshot,
                 };
                 let file = File::create(stored.last().unwrap()).unwrap();
-                copy(&mut Replica(holdings, Some("database".into())), last, file).unwrap();
+                let log = (first.0 + 1..=last.0).map(entry).collect();
+                let mut files =
+                    emulated::Files { holdings, log, database: Some("database".into()) };
+                copy(&mut files, last, file).unwrap();
             }
         }
         [increments, stored]
@@ -122,6 +125,15 @@ impl Files {
 
     fn verify(&self) -> Result<String, String> {
         report::verify(&self.archive).map_err(|it| it.text().to_owned())
+    }
+
+    fn expire(&self, now: u64, keep_ms: u64) -> Result<(), Error> {
+        let retention = Retention::Period(Duration::from_millis(keep_ms));
+        retention::expire(&self.archive.path, now, retention, &|_| ())
+    }
+
+    fn merge(&self, delay_ms: u64) -> Result<(), Error> {
+        upkeep::merge_increments(&self.archive.path, time::now() + delay_ms)
     }
 
     fn listings(&self) -> Vec<Listing> {
@@ -175,8 +187,62 @@ fn a_time_that_the_clock_has_shown_twice_needs_a_chain() {
     files.add_chain(2, 15..=20, &[15]);
     assert!(files.at(17_000).unwrap_err().contains("--chain"));
     let time = Some(Moment { time: 17_000, is_relative: false });
-    assert_eq!(files.restore(&Point { time, chain: vec![1], entry: None }), Ok(170));
-    assert_eq!((files.at(25_000), files.restore(&Point::default())), (Ok(250), Ok(200)));
+    assert_eq!(
+        files.restore(&Point { time, chain: vec![ChainChoice::Number(1)], entry: None }),
+        Ok(170)
+    );
+    assert_eq!(files.at(25_000), Ok(250));
+    // The older chain has later entries.
+    assert!(files.restore(&Point::default()).unwrap_err().contains("several histories"));
+}
+
+#[test]
+fn a_restore_does_not_choose_between_histories() {
+    use Reason::{Adoption, Contradiction, Damage, Gap, Lineage, Start};
+    let restored = restored_lineage();
+    // The chains after one of lineage 7, and the last chains of the histories.
+    let cases: [(&[(u64, Reason, u64)], &[u32]); 10] = [
+        (&[(2, Gap, 7), (3, Adoption, 7), (4, Damage, 7)], &[]),
+        (&[(2, Lineage, restored), (3, Gap, restored)], &[]),
+        (&[(2, Lineage, 8), (3, Lineage, restored)], &[]),
+        (&[(2, Lineage, 8)], &[1, 2]),
+        (&[(2, Damage, 8)], &[1, 2]),
+        (&[(2, Contradiction, 7)], &[1, 2]),
+        (&[(2, Gap, 7), (3, Lineage, 8), (4, Gap, 8)], &[2, 4]),
+        (&[(2, Lineage, restored), (3, Contradiction, restored)], &[2, 3]),
+        (&[(1, Start, 7)], &[1, 2]),
+        (&[(1, Start, restored)], &[1, 2]),
+    ];
+    for (later, candidates) in cases {
+        let (files, mut names) = (Files::new(), Vec::new());
+        for (id, &(number, reason, lineage)) in (1..).zip([(1, Start, 7)].iter().chain(later)) {
+            let (name, start) = (ChainName { number, reason, lineage, id }, 10 * u64::from(id));
+            files.add_named_chain(name, start..=start + 2, &[start]);
+            names.push(name);
+        }
+        let (outcome, newest) = (files.restore(&Point::default()), names.len() as u64 * 100 + 20);
+        let refusal = outcome.clone().err().unwrap_or_default();
+        let listed = names.iter().filter(|name| refusal.contains(&name.to_string()));
+        assert_eq!(listed.map(|name| name.id).collect::<Vec<_>>(), candidates, "{later:?}");
+        assert_eq!(outcome.ok(), candidates.is_empty().then_some(newest));
+
+        // A time that only one chain has needs no choice.
+        assert_eq!(files.at(11_000), Ok(110));
+        let chain = vec![format!("/archive/{}/", names[names.len() - 1]).parse().unwrap()];
+        let (_, note) = choose(&files.archive, &Point { chain, ..Point::default() }, None).unwrap();
+        assert_eq!(note.contains("It may lack logs"), !candidates.is_empty(), "{note}");
+    }
+}
+
+#[test]
+fn a_number_that_two_archivers_have_used_chooses_no_chain() {
+    let files = Files::new();
+    for id in [1, 2] {
+        let name = ChainName { number: 1, reason: Reason::Start, lineage: 7, id };
+        files.add_named_chain(name, 10..=12, &[10]);
+    }
+    let refusal = files.restore(&Point { chain: vec![ChainChoice::Number(1)], ..Point::default() });
+    assert!(refusal.unwrap_err().contains("Several chains have that number"));
 }
 
 #[test]
@@ -240,7 +306,7 @@ fn other_files_are_named_and_a_lost_marker_prevents_no_restore() {
 
     let marker = files.archive.path.join("archive.json");
     fs::write(&marker, r#"{"format": 2}"#).unwrap();
-    assert!(Archive::open(&files.archive.path).is_err_and(|it| it.contains("later version")));
+    assert_matches!(Archive::open(&files.archive.path).err(), Some(Error::LaterFormat(_, 2)));
     fs::remove_file(marker).unwrap();
     files.archive = Archive::open(&files.archive.path).unwrap();
     assert_eq!(files.at(12_000), Ok(120));
@@ -251,7 +317,7 @@ fn small_increments_are_merged_and_deleted_an_hour_later() {
     let files = Files::new();
     files.add_chain(1, 10..=629, &[10]);
     let count_after_upkeep = |delay| {
-        upkeep::run(&files.archive.path, time::now() + delay, u64::MAX).unwrap();
+        files.merge(delay).unwrap();
         files.verify().unwrap();
         assert_eq!(
             [10_000, 309_500, 310_000, 629_000].map(|it| files.at(it).unwrap()),
@@ -266,7 +332,7 @@ fn small_increments_are_merged_and_deleted_an_hour_later() {
 fn a_damaged_merge_does_not_replace_its_increments() {
     let files = Files::new();
     files.add_chain(1, 10..=320, &[10]);
-    let tidy = |delay| upkeep::run(&files.archive.path, time::now() + delay, u64::MAX);
+    let tidy = |delay| files.merge(delay);
     tidy(0).unwrap();
     let listing = files.listings().remove(0);
     fs::write(listing.chain().file(&listing.increments()[0]), "").unwrap();
@@ -280,7 +346,7 @@ fn the_retention_keeps_every_time_in_its_period_and_the_last_backup() {
     files.add_chain(1, 10..=15, &[10]);
     files.add_chain(2, 20..=28, &[20, 23, 26]);
     for (keep, oldest) in [(19, 10), (9, 10), (6, 20), (3, 23), (1, 26)] {
-        upkeep::run(&files.archive.path, 28_000, keep * 1_000).unwrap();
+        files.expire(28_000, keep * 1_000).unwrap();
         files.verify().unwrap();
         assert_nearest(files.at(1), None, Some(oldest));
         assert_eq!(files.at(28_000), Ok(280));
@@ -293,7 +359,7 @@ fn the_retention_deletes_nothing_in_favour_of_a_damaged_backup() {
     let files = Files::new();
     let [_, backups] = files.add_chain(1, 10..=18, &[10, 15]);
     fs::write(&backups[1], "").unwrap();
-    assert!(upkeep::run(&files.archive.path, 18_000, 1_000).is_err());
+    assert!(files.expire(18_000, 1_000).is_err());
     assert_eq!((files.at(11_000), files.at(18_000)), (Ok(110), Ok(180)));
 }
 
@@ -302,7 +368,7 @@ fn a_clock_that_jumps_neither_empties_the_archive_nor_stops_its_retention() {
     const DAY: u64 = 86_400;
     let files = Files::new();
     let chains_at = |second: u64, days: u64| {
-        upkeep::run(&files.archive.path, second * 1_000, days * DAY * 1_000).unwrap();
+        files.expire(second * 1_000, days * DAY * 1_000).unwrap();
         files.listings().iter().map(|it| it.chain().name().number).collect::<Vec<_>>()
     };
     let add = |number, day| files.add_chain(number, day * DAY..=day * DAY + 1, &[day * DAY]);
@@ -336,7 +402,8 @@ fn an_interrupted_deletion_raises_no_alarm_and_loses_nothing() {
     fs::write(backups[0].with_file_name(Listing::EXPIRING), "").unwrap();
     [&backups[0], &increments[2]].into_iter().for_each(|it| fs::remove_file(it).unwrap());
     files.verify().unwrap();
-    upkeep::run(&files.archive.path, 320_000, 1_000).unwrap();
+    files.expire(320_000, 1_000).unwrap();
+    files.merge(0).unwrap();
     assert!(!increments[0].exists() && files.verify().is_ok());
 
     // The merged file cannot be read for a while, after some of its increments have been deleted.
@@ -344,21 +411,21 @@ fn an_interrupted_deletion_raises_no_alarm_and_loses_nothing() {
     let merged = listing.chain().file(&listing.increments()[0]);
     let bytes = fs::read(&merged).unwrap();
     fs::remove_file(&increments[100]).and_then(|()| fs::write(&merged, "")).unwrap();
-    assert!(upkeep::run(&files.archive.path, time::now() + 2 * HOUR_MS, u64::MAX).is_err());
+    assert!(files.merge(2 * HOUR_MS).is_err());
     assert!(merged.exists() && fs::write(&merged, bytes).is_ok() && files.verify().is_ok());
 }
 
 #[test]
 fn the_status_and_the_metrics_follow_what_can_be_restored() {
     let (files, now) = (Files::new(), time::now() / 1_000);
-    let status = || report::status(&files.archive, std::time::Duration::from_secs(180));
+    let status = || report::status(&files.archive, Duration::from_secs(180), time::now());
     assert_eq!(status().unwrap_err().status(), 3);
     files.add_chain(1, now - 600..=now - 599, &[now - 600]);
     files.add_chain(2, now - 9..=now - 8, &[]);
     assert!(status().unwrap_err().text().contains("fallen behind"));
     files.add_chain(3, now - 2..=now - 1, &[now - 2]);
     assert!(status().unwrap().contains("Gaps in the last day: 1"));
-    let metrics = report::metrics(&files.archive).unwrap();
+    let metrics = report::metrics(&files.archive, time::now()).unwrap();
     assert!(
         metrics.contains(&format!("_seconds{{archive=\"a\",shard_number=\"0\"}} {}\n", now - 1))
     );

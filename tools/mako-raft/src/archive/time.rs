@@ -25,7 +25,9 @@ impl Moment {
 
     fn parse_in(text: &str, now: u64, zone: Result<TimeZone, String>) -> Result<Self, String> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        if let Some(length) = text.to_lowercase().strip_suffix("ago") {
+        if let Some((length, word)) = text.split_at_checked(text.len().saturating_sub(3))
+            && word.eq_ignore_ascii_case("ago")
+        {
             let time = now.saturating_sub(milliseconds(duration(length)?));
             return Ok(Self { time, is_relative: true });
         }
@@ -50,8 +52,8 @@ pub fn format(time: u64) -> String {
 }
 
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let expected = || "expected a duration such as 90s, 10min, 36h or 7d".to_owned();
-    let span: Span = text.trim().to_lowercase().parse().map_err(|_| expected())?;
+    let expected = || "expected a duration such as 90s, 10min, 36h or 7d, in lower case".to_owned();
+    let span: Span = text.trim().parse().map_err(|_| expected())?;
     let length = span.to_duration(SpanRelativeTo::days_are_24_hours());
     let length = length.map_err(|_| "months and years vary in length; give days instead")?;
     Duration::try_from(length).ok().filter(|it| !it.is_zero()).ok_or_else(expected)
@@ -158,6 +160,7 @@ mod tests {
             ("05/01/2027 14:05", "day and month"),
             ("10min", "\"ago\""),
             ("1 month ago", "vary in length"),
+            ("1M ago", "lower case"),
             ("1969-01-05 14:05", "1970"),
             ("", "expected a time"),
         ] {

@@ -32,6 +32,9 @@ pub use create::{raise_file_limit, run as create, unconfirmed};
 pub use import::run as import;
 pub use restore::run as restore;
 pub use retained::Retained;
+pub use seed::is_restored;
+#[cfg(test)]
+pub use seed::restored_lineage;
 pub use set::{verify_all as verify_sets, BackupSet, Part};
 pub use sources::{dispute, rank};
 pub use streams::{is_standard, open_backup, Output, Progress};

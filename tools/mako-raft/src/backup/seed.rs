@@ -20,6 +20,18 @@ use mako_raft::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, StoreTask}
 use raft::eraftpb::{Entry, HardState};
 
 const JOB: Job = Job(1);
+/// The lower half of the id of every lineage that begins here. Other lineages have random ids.
+const RESTORED: u32 = u32::from_be_bytes(*b"seed");
+
+/// Whether a restore or an import has begun this lineage. Those of release 0.7.0 and earlier are
+/// not recognised. The id tells that, because it is all that an archive knows of a lineage.
+pub fn is_restored(lineage: u64) -> bool {
+    lineage as u32 == RESTORED
+}
+
+pub fn restored_lineage() -> u64 {
+    random() << 32 | u64::from(RESTORED)
+}
 
 fn random() -> u64 {
     RandomState::new().hash_one(()).max(1)
@@ -42,7 +54,8 @@ impl Seed {
         let id = MemberId::new(1).expect("1 is a member id");
         let members = vec![Member { process: options.process, run: RunId(random()), id }];
         let ancestors = vec![random()];
-        let lineage = Lineage { generation: 2, id: random(), ancestors, inherited: 0, members };
+        let lineage =
+            Lineage { generation: 2, id: restored_lineage(), ancestors, inherited: 0, members };
         let partitions = options.partitions.clone();
         let opened = DiskLog::open(directory, options, Arc::new(RealFiles));
         let (_, log) = opened.map_err(|error| error.to_string())?;

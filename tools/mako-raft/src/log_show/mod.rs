@@ -41,7 +41,7 @@ impl<'a> Selection<'a> {
     }
 
     fn is_full(&self) -> bool {
-        self.from.is_some() && self.shown.len() as u64 >= self.arguments.count
+        self.from.is_some() && self.shown.len() as u64 >= self.arguments.count()
     }
 
     fn add(&mut self, entries: Vec<Entry>) {
@@ -55,7 +55,7 @@ impl<'a> Selection<'a> {
                 && (find.is_none() || excerpt(&entry, slot, find).is_some());
             if is_wanted {
                 self.shown.push_back((entry, slot));
-                if self.shown.len() as u64 > self.arguments.count {
+                if self.shown.len() as u64 > self.arguments.count() {
                     self.shown.pop_front();
                 }
             }
@@ -79,7 +79,7 @@ impl<'a> Selection<'a> {
         mut decorate: impl FnMut(&Entry, String) -> String,
     ) -> Result<String, Unfinished> {
         let find = self.arguments.find.as_deref();
-        if self.shown.is_empty() && self.arguments.count > 0 {
+        if self.shown.is_empty() && self.arguments.count() > 0 {
             if let Some(text) = find {
                 return Err(format!("no log contains {text:?}").into());
             } else if self.from.is_some() {
@@ -90,7 +90,12 @@ impl<'a> Selection<'a> {
             let content = entry::content(entry, &excerpt(entry, *slot, find).unwrap_or_default());
             decorate(entry, format!("  {} term {}: {content}", entry.index, entry.term)) + "\n"
         };
-        Ok(self.shown.iter().map(line).collect())
+        let mut text: String = self.shown.iter().map(line).collect();
+        if self.is_full() && self.arguments.count.is_none() {
+            let count = self.arguments.count();
+            text += &format!("Stopped after {count} entries; --count shows any later ones.\n");
+        }
+        Ok(text)
     }
 }
 
@@ -142,7 +147,8 @@ fn of_archive(arguments: &Show) -> Result<String, Unfinished> {
     let (chains, time) = (archive.list()?.swap_remove(0), arguments.time.map(|it| it.time));
     let first = archive::listing_for(&chains, time, arguments.chain)?;
     let mut unread = Vec::new();
-    let shown = if arguments.find.is_none() || arguments.chain.or(arguments.from).is_some() {
+    let shown = if arguments.find.is_none() || arguments.chain.is_some() || arguments.from.is_some()
+    {
         of_chain(first, time, arguments, &mut unread)
     } else {
         // A flood of bad writes may itself have caused a gap.
@@ -172,7 +178,7 @@ fn of_chain(
 ) -> Result<String, Unfinished> {
     let from = time.map(|it| first_after(listing, it)).transpose()?.or(arguments.from);
     let start = from.or(arguments.find.as_ref().map(|_| 0)).unwrap_or_else(|| {
-        listing.sequence().last().map_or(0, |it| it.through.0.saturating_sub(arguments.count) + 1)
+        listing.sequence().last().map_or(0, |it| it.through.0.saturating_sub(arguments.count()) + 1)
     });
     let backups = listing.backups();
     let backup = backups.iter().rfind(|it| it.first.0 < start).or(backups.first());

@@ -132,3 +132,16 @@ fn an_operator_for_backups_keeps_an_archive_and_gives_no_other_command() {
         shard.once(1, &words, &["may only read the status and take backups"]);
     }
 }
+
+#[test]
+fn an_archiver_continues_after_the_ca_has_been_replaced() {
+    replicas::be_one_if_told();
+    let shard = shard("    backup_operators: vault\n");
+    shard.once(0, &["certs"], &["operator-vault.pem"]);
+    let _running = shard.create();
+    let _archiver = crate::archive::start_archiver(&shard, &["--operator", "vault"]);
+    shard.once(0, &["certs", "--out", &shard.argument("new")], &[]);
+    run(&shard, "mv ../new/* .");
+    shard.until(0, &["--operator", "vault", "status"], &[]);
+    crate::archive::await_present(&shard);
+}

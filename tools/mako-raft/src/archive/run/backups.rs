@@ -3,164 +3,242 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use std::{fmt, mem};
 
 use mako_raft::backup::archive::{BackupName, Chain, Listing};
 use mako_raft::backup::{BackupFile, Summary};
-use mako_raft::helper::status::human_size;
+use mako_raft::helper::status::{human_age, human_size};
 
-use super::source::Source;
+use super::scrub::Scrubber;
+use super::source::{BackupKind, RequestError, Source};
 use super::tip::Tip;
-use super::{create_file, publish, upkeep, Context};
-use crate::backup::Retained;
+use super::{publish, retention, Context};
+use crate::archive::directory::create_file;
+use crate::archive::error::Error;
 
 /// A new backup is worth its cost once the increments are this many times as large, and more.
 const REPLAY_FACTOR: u64 = 8;
 const REPLAY_BYTES_MIN: u64 = 64 << 20;
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const SCRUB_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3_600);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const ENDED: &str = "its chain has ended";
+const CLOCK_DIFFERENCE_MAX_SECONDS: u64 = 10;
 
-/// Returns only if it cannot continue.
-pub fn run(context: &Context, mut is_wanted: bool) -> String {
-    loop {
-        let tip = context.tip.wait(|_| true);
-        match Listing::of_recent(tip.chain.clone(), 1) {
-            Ok(listing) => serve_chain(context, tip, listing.backups().last().copied(), is_wanted),
-            Err(cause) => return cause,
-        }
-        is_wanted = false;
-    }
+/// Why one backup has failed.
+enum Failure {
+    NoSource,
+    /// With the name of the replica.
+    Request(String, RequestError),
+    /// This replica's history is no longer the chain's.
+    OtherHistory(String),
+    Output(Error),
 }
 
-/// `since` is the tip at the time of the last backup, or at the start.
-fn serve_chain(
-    context: &Context,
-    mut since: Tip,
-    mut newest: Option<BackupName>,
-    mut is_wanted: bool,
-) {
-    let (chain, mut failures, mut next_at) = (since.chain.clone(), 0, Instant::now());
-    loop {
-        context.tip.set_backup(newest);
-        let tip = context.tip.wait(|tip| has_ended(tip, &chain) || Instant::now() >= next_at);
-        if has_ended(&tip, &chain) {
-            return;
-        }
-        let mut pause = CHECK_INTERVAL;
-        if is_wanted || newest.is_none_or(|it| is_due(context, &it, &since, &tip)) {
-            match take(context, &tip, newest.map_or(1, |it| it.number + 1), failures) {
-                Ok((backup, tip)) => {
-                    (newest, since, failures, is_wanted) = (Some(backup), tip, 0, false)
-                }
-                Err(cause) => {
-                    pause = Duration::from_secs(1 << failures.min(12)).min(RETRY_PAUSE_MAX);
-                    failures += 1;
-                    let retry = format!("trying again in {} s", pause.as_secs());
-                    context.journal.warn(&format!("the backup has failed: {cause}; {retry}"));
-                }
-            }
-        }
-        next_at = Instant::now() + pause;
-    }
-}
-
-fn has_ended(tip: &Tip, chain: &Chain) -> bool {
-    tip.chain.name() != chain.name()
-}
-
-fn is_due(context: &Context, newest: &BackupName, since: &Tip, tip: &Tip) -> bool {
-    let age = tip.commit.ended.saturating_sub(newest.time);
-    let (bytes, entries) = (tip.bytes - since.bytes, tip.commit.index.0 - since.commit.index.0);
-    if age >= upkeep::backup_interval(context.keep) && tip.commit.index > newest.last {
-        return true;
-    }
-    let source = tip.source.as_ref().filter(|_| bytes > REPLAY_BYTES_MIN);
-    let Some(Ok(holdings)) = source.map(|it| it.holdings()) else { return false };
-    // A backup has the replica's snapshot, and all entries after it.
-    let after_snapshot = holdings.commit.0.saturating_sub(holdings.snapshot_index().0);
-    let estimate = if holdings.lacks_snapshot() {
-        // The host has its own files, and would save a new one.
-        tip.chain.file(newest).metadata().map_or(u64::MAX, |file| file.len())
-    } else {
-        (after_snapshot.saturating_mul(bytes / entries.max(1)))
-            .saturating_add(holdings.snapshot.map_or(0, |it| it.bytes()))
-    };
-    (bytes - REPLAY_BYTES_MIN) / REPLAY_FACTOR > estimate
-}
-
-/// Each failure moves on to another replica.
-fn take(
-    context: &Context,
-    tip: &Tip,
-    number: u64,
-    failures: usize,
-) -> Result<(BackupName, Tip), String> {
-    let source: Arc<Source> = match &tip.source {
-        Some(source) if failures == 0 => source.clone(),
-        _ => {
-            let (sources, _) = context.finder.find(&context.journal);
-            sources.get(failures % sources.len().max(1)).ok_or("no replica can serve it")?.clone()
-        }
-    };
-    let (chain, name) = (&tip.chain, source.name());
-    let named = |cause: String| format!("{name}: {cause}");
-    context.journal.info(&format!("chain {}: taking a backup from {name}", chain.name().number));
-    source.confirm().map_err(named)?;
-    let retained = source.begin_backup().map_err(named)?;
-    let downloaded = download(context, chain, &retained);
-    retained.cancel();
-    let (file, summary) = downloaded.map_err(named)?;
-
-    // The backup has the chain's history if its replica also has a later entry of the chain.
-    let tip = context.tip.wait(|tip| has_ended(tip, chain) || tip.commit.index >= summary.last);
-    if has_ended(&tip, chain) || summary.holdings.lineage != chain.name().lineage {
-        return Err(ENDED.to_owned());
-    }
-    if source.confirm().and_then(|it| source.compare(&tip, it)).map_err(named)?.is_some() {
-        return Err(named("it no longer has the chain's last entry".to_owned()));
-    }
-    let (first, last, bytes) = (summary.first_point(), summary.last, file.length());
-    let backup = BackupName { number, first, last, time: tip.commit.ended, chain: chain.name().id };
-    let path = chain.file(&backup);
-    publish(file, path.clone())
-        .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
-    context.journal.info(&format!("stored the backup {} ({})", path.display(), human_size(bytes)));
-    // If this fails, the status shows an older backup.
-    let _ = source.fetch("current");
-    Ok((backup, tip))
-}
-
-fn download(
-    context: &Context,
-    chain: &Chain,
-    retained: &Retained,
-) -> Result<(BackupFile, Summary), String> {
-    let file = create_file(&context.directory, "backup").map_err(|error| error.to_string())?;
-    let mut output = WhileOpen { context, chain, file };
-    while context.tip.is_in(chain) {
-        match retained.known_length()? {
-            0 => std::thread::sleep(POLL_INTERVAL),
-            length => {
-                let summary = retained.copy(length, false, &mut output, "the backup")?;
-                return Ok((output.file, summary));
-            }
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoSource => f.write_str("no replica can serve it"),
+            Self::Request(name, cause) => write!(f, "{name}: {cause}"),
+            Self::OtherHistory(name) => write!(f, "{name} no longer has the chain's last entry"),
+            Self::Output(error) => error.fmt(f),
         }
     }
-    Err(ENDED.to_owned())
 }
 
-/// Fails once the chain has ended, because the next one is waiting for its backup.
-struct WhileOpen<'a> {
-    context: &'a Context,
-    chain: &'a Chain,
+/// A backup that waits for the increments to reach its last entry.
+struct Download {
+    source: Arc<dyn Source>,
     file: BackupFile,
+    summary: Summary,
 }
 
-impl Write for WhileOpen<'_> {
+pub struct Backups<'a> {
+    context: &'a Context,
+    /// The operator has asked for a backup at the start.
+    is_wanted: bool,
+    schedule: Option<Schedule<'a>>,
+}
+
+impl<'a> Backups<'a> {
+    pub fn new(context: &'a Context, is_wanted: bool) -> Self {
+        Self { context, is_wanted, schedule: None }
+    }
+
+    /// Call it again after the pause that it returns, or when the tip changes.
+    pub fn step(&mut self) -> Result<Duration, Error> {
+        let Some(tip) = self.context.tip.get() else { return Ok(CHECK_INTERVAL) };
+        let schedule = match self.schedule.take() {
+            Some(schedule) if schedule.since.chain.name() == tip.chain.name() => schedule,
+            _ => Schedule::new(self.context, tip.clone(), mem::take(&mut self.is_wanted))?,
+        };
+        Ok(self.schedule.insert(schedule).step(&tip))
+    }
+}
+
+/// The backups of one chain.
+struct Schedule<'a> {
+    context: &'a Context,
+    /// The tip at the time of the last backup, or at the start.
+    since: Tip,
+    /// It has the newest backup.
+    scrubber: Option<Scrubber>,
+    is_wanted: bool,
+    download: Option<Download>,
+    failures: usize,
+    check_at: Instant,
+    scrub_at: Instant,
+}
+
+impl<'a> Schedule<'a> {
+    fn new(context: &'a Context, since: Tip, is_wanted: bool) -> Result<Self, Error> {
+        let newest = Listing::of_recent(since.chain.clone(), 1)?.backups().last().copied();
+        context.tip.set_backup(newest);
+        let (scrubber, now) = (newest.map(Scrubber::new), context.clock.instant());
+        let (download, failures, check_at, scrub_at) = (None, 0, now, now);
+        Ok(Self { context, since, scrubber, is_wanted, download, failures, check_at, scrub_at })
+    }
+
+    fn step(&mut self, tip: &Tip) -> Duration {
+        if let Err(failure) = self.advance(tip) {
+            let pause = Duration::from_secs(1 << self.failures.min(12)).min(RETRY_PAUSE_MAX);
+            self.failures += 1;
+            self.check_at = self.context.clock.instant() + pause;
+            let retry = format!("trying again in {} s", pause.as_secs());
+            self.context.journal.warn(&format!("the backup has failed: {failure}; {retry}"));
+        }
+        match self.download {
+            Some(_) => CHECK_INTERVAL,
+            None => self.check_at.saturating_duration_since(self.context.clock.instant()),
+        }
+    }
+
+    fn advance(&mut self, tip: &Tip) -> Result<(), Failure> {
+        let now = self.context.clock.instant();
+        if self.download.is_none() && now >= self.check_at {
+            self.check_at = now + CHECK_INTERVAL;
+            self.scrub(&tip.chain, now);
+            if let Some(kind) = self.due_kind(tip) {
+                self.download = Some(self.fetch(tip, kind)?);
+            }
+        }
+        match self.download.take_if(|download| download.summary.last <= tip.commit.index) {
+            Some(download) => self.store(download, tip),
+            None => Ok(()),
+        }
+    }
+
+    fn scrub(&mut self, chain: &Chain, now: Instant) {
+        if let Some(scrubber) = &mut self.scrubber
+            && !self.is_wanted
+            && now >= self.scrub_at
+        {
+            self.scrub_at = now + SCRUB_INTERVAL;
+            if let Err(damage) = scrubber.check(chain) {
+                self.context.journal.warn(&format!("{damage}; taking a new backup"));
+                self.is_wanted = true;
+            }
+        }
+    }
+
+    fn due_kind(&self, tip: &Tip) -> Option<BackupKind> {
+        let newest = match &self.scrubber {
+            Some(scrubber) if !self.is_wanted => scrubber.backup(),
+            // The present cannot be restored until there is one.
+            _ => return Some(BackupKind::Prompt),
+        };
+        let age = tip.commit.ended.saturating_sub(newest.time);
+        if age >= retention::backup_interval(self.context.retention) {
+            return Some(if self.failures == 0 { BackupKind::Small } else { BackupKind::Prompt });
+        }
+        self.is_replay_long(&newest, tip).then_some(BackupKind::Prompt)
+    }
+
+    fn is_replay_long(&self, newest: &BackupName, tip: &Tip) -> bool {
+        let bytes = tip.bytes - self.since.bytes;
+        let entries = tip.commit.index.0 - self.since.commit.index.0;
+        let source = tip.source.as_ref().filter(|_| bytes > REPLAY_BYTES_MIN);
+        let Some(Ok(holdings)) = source.map(|source| source.holdings()) else { return false };
+        // A backup has the replica's snapshot, and all entries after it.
+        let after_snapshot = holdings.commit.0.saturating_sub(holdings.snapshot_index().0);
+        let estimate = if holdings.lacks_snapshot() {
+            // The host has its own files, and would save a new one.
+            tip.chain.file(newest).metadata().map_or(u64::MAX, |file| file.len())
+        } else {
+            (after_snapshot.saturating_mul(bytes / entries.max(1)))
+                .saturating_add(holdings.snapshot.map_or(0, |snapshot| snapshot.bytes()))
+        };
+        (bytes - REPLAY_BYTES_MIN) / REPLAY_FACTOR > estimate
+    }
+
+    /// Each failure moves on to another replica.
+    fn fetch(&self, tip: &Tip, kind: BackupKind) -> Result<Download, Failure> {
+        let Context { directory, journal, clock, shard, .. } = self.context;
+        let source = match &tip.source {
+            Some(source) if self.failures == 0 => source.clone(),
+            _ => {
+                let (sources, _) = shard.find(journal);
+                sources.get(self.failures % sources.len().max(1)).ok_or(Failure::NoSource)?.clone()
+            }
+        };
+        let name = source.name();
+        let failed = |cause| Failure::Request(name.to_owned(), cause);
+        journal.info(&format!("chain {}: taking a backup from {name}", tip.chain.name().number));
+        source.confirm().map_err(failed)?;
+        let file = create_file(&directory.join("backup"));
+        let file = file.map_err(Error::file("write to", directory)).map_err(Failure::Output)?;
+        // The next chain would be waiting for its own backup.
+        let is_wanted = || self.context.tip.is_in(&tip.chain);
+        let (mut output, began) = (WhileWanted { file, is_wanted: &is_wanted }, clock.now());
+        let summary = source.back_up(kind, &mut output, &is_wanted).map_err(failed)?;
+        let theirs = summary.created_at();
+        let difference = theirs.abs_diff(theirs.max(began / 1_000).min(clock.now() / 1_000));
+        if difference > CLOCK_DIFFERENCE_MAX_SECONDS {
+            journal.warn(&format!(
+                "the clock of this machine differs from that of {name} by {}. The archive's times \
+                 come from this one; synchronize both",
+                human_age(difference)
+            ));
+        }
+        Ok(Download { source, file: output.file, summary })
+    }
+
+    /// The backup has the chain's history if its replica also has a later entry of the chain.
+    fn store(&mut self, download: Download, tip: &Tip) -> Result<(), Failure> {
+        let (Download { source, file, summary }, chain) = (download, &tip.chain);
+        let objection = source.confirm().and_then(|confirmed| source.compare(tip, confirmed));
+        let objection = objection.map_err(|cause| Failure::Request(source.name().into(), cause))?;
+        if objection.is_some() || summary.holdings.lineage != chain.name().lineage {
+            return Err(Failure::OtherHistory(source.name().to_owned()));
+        }
+        let backup = BackupName {
+            number: self.scrubber.as_ref().map_or(0, |scrubber| scrubber.backup().number) + 1,
+            first: summary.first_point(),
+            last: summary.last,
+            time: tip.commit.ended,
+            chain: chain.name().id,
+        };
+        let (path, size) = (chain.file(&backup), human_size(file.length()));
+        publish(file, path.clone())
+            .map_err(Error::file("write", &path))
+            .map_err(Failure::Output)?;
+        self.context.journal.info(&format!("stored the backup {} ({size})", path.display()));
+        source.note_backup();
+        self.context.tip.set_backup(Some(backup));
+        (self.since, self.scrubber) = (tip.clone(), Some(Scrubber::new(backup)));
+        (self.failures, self.is_wanted) = (0, false);
+        Ok(())
+    }
+}
+
+struct WhileWanted<'a> {
+    file: BackupFile,
+    is_wanted: &'a dyn Fn() -> bool,
+}
+
+impl Write for WhileWanted<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if !self.context.tip.is_in(self.chain) {
-            return Err(io::Error::other(ENDED));
+        if !(self.is_wanted)() {
+            return Err(io::Error::other("its chain has ended"));
         }
         self.file.write(bytes)
     }

@@ -1,123 +1,186 @@
-//! `mako-raft archive run`. Each shard has four threads, so that none of their waits delays another.
+//! `mako-raft archive run`. Each shard has three workers, each on a thread of its own so that none of
+//! their waits delays another. A worker's step returns its next pause, so tests need no threads.
 //!
 //! - `increments.rs`: writes the increments, and begins a new chain if it must. Read this first
 //! - `batch.rs`: which confirmations go into one increment
-//! - `source.rs`: finds a replica, and has the thread that asks it for confirmations
-//! - `tip.rs`: the end of the chain, which the first thread publishes
+//! - `tip.rs`: the end of the chain, which that worker publishes
 //! - `backups.rs`: adds backups to the chain
-//! - `upkeep.rs`: merges small increments, and deletes what is no longer needed
+//! - `upkeep.rs`: merges small increments; `retention.rs` deletes what is no longer needed
+//! - `scrub.rs`: reads the files again
+//! - `source.rs`, `clock.rs`: what the workers need from outside; `replicas.rs` is the real shard
 //! - `journal.rs`: the messages
 
 mod backups;
 mod batch;
+mod clock;
 mod increments;
 mod journal;
+mod replicas;
+pub(super) mod retention;
+mod scrub;
 mod source;
 mod tip;
 pub(super) mod upkeep;
 
+#[cfg(test)]
+pub(super) mod tests;
+
 use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::{mpsc, Arc};
+use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::path::PathBuf;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::Arc;
 use std::time::Duration;
 
 use mako_raft::backup::{BackupFile, Output as _};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
 
 use super::arguments::Run;
 use super::directory::{Archive, Subject};
-use super::time;
+use super::error::Error;
+use super::records::{Fingerprint, Retention};
 use crate::cluster::Cluster;
 use crate::replicas::Replicas;
 use crate::Unfinished;
+use backups::Backups;
+use clock::{Clock, SystemClock};
+use increments::Increments;
 use journal::Journal;
-use source::Finder;
+use replicas::Finder;
+use source::Shard;
 use tip::SharedTip;
+use upkeep::Upkeep;
 
-const UPKEEP_INTERVAL: Duration = Duration::from_secs(60);
-/// Each attempt may read a whole backup.
-const UPKEEP_INTERVAL_AFTER_ERROR: Duration = Duration::from_secs(600);
+/// How long a signal waits for the last increments. A restart must still leave no gap.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What the threads of one shard share.
+/// What the workers of one shard share.
 struct Context {
     directory: PathBuf,
-    /// In milliseconds.
-    keep: u64,
-    finder: Finder,
+    retention: Retention,
+    /// The name has shown that this is the archive's shard.
+    is_named: bool,
+    moved_to: Vec<Fingerprint>,
+    shard: Arc<dyn Shard>,
+    clock: Arc<dyn Clock>,
     tip: SharedTip,
     journal: Journal,
 }
 
-/// Returns only if it cannot continue.
+enum Event {
+    Signal,
+    /// One shard's last increment has been stored.
+    Stopped,
+    Failed(String),
+}
+
+/// Runs until SIGTERM or SIGINT, or until a worker fails, so that its supervisor restarts it.
 pub fn run(arguments: &Run) -> Result<String, Unfinished> {
-    let (subject, shards) = match Cluster::named_by(&arguments.shard.files)? {
-        Some(Cluster { name, shards, .. }) => {
-            (Subject { name, shards: Some(shards.len() as u16) }, shards)
-        }
-        None => {
-            let shard = Replicas::of(&arguments.shard)?;
-            let settings = &shard.configuration.settings;
-            if settings.cluster.is_some() {
-                let text = "this shard belongs to a cluster; give the cluster file";
-                return Err(Unfinished::Arguments(text.to_owned()));
-            }
-            let name = settings.shard_name.as_ref().map(ToString::to_string).unwrap_or_default();
-            (Subject { name, shards: None }, vec![shard])
-        }
-    };
+    let (subject, shards) = shards_in(arguments)?;
     let (archive, _lock) = Archive::lock(&arguments.directory, subject)?;
-    let (sender, ends) = mpsc::channel();
+    let retention = archive.update_retention(arguments.keep)?;
+    log::info!("{}", retention.describe());
+
+    let (sender, events) = mpsc::channel();
+    forward_signals(sender.clone())?;
+    let mut stoppers = Vec::new();
     for (number, (shard, directory)) in shards.into_iter().zip(archive.shards()).enumerate() {
         let number = archive.is_cluster().then_some(number);
         let context = Arc::new(Context {
             directory,
-            keep: time::milliseconds(arguments.keep),
-            finder: Finder::new(shard, number),
+            retention,
+            is_named: !archive.subject.name.is_empty(),
+            moved_to: arguments.moved_to.clone(),
+            shard: Arc::new(Finder::new(shard, number)),
+            clock: Arc::new(SystemClock),
             tip: SharedTip::default(),
             journal: Journal::new(number),
         });
-        let is_backup_wanted = arguments.new_backup;
-        spawn(&context, &sender, increments::run);
-        spawn(&context, &sender, move |context| backups::run(context, is_backup_wanted));
+        let ((stopper, stop), is_wanted) = (mpsc::channel(), arguments.new_backup);
+        stoppers.push(stopper);
+        spawn(&context, &sender, move |context| write_increments(context, &stop));
+        spawn(&context, &sender, move |context| take_backups(context, is_wanted));
         spawn(&context, &sender, keep_tidy);
     }
-    Err(ends.recv().expect("this thread has a sender").into())
+
+    if let Ok(Event::Failed(cause)) = events.recv() {
+        return Err(cause.into());
+    }
+    let mut running = std::mem::take(&mut stoppers).len();
+    while running > 0 {
+        match events.recv_timeout(STOP_TIMEOUT) {
+            Ok(Event::Stopped) => running -= 1,
+            Ok(Event::Failed(cause)) => return Err(cause.into()),
+            Ok(Event::Signal) => return Err(Error::Unsaved("a second signal came".into()).into()),
+            Err(_) => return Err(Error::Unsaved("a replica or the disk hangs".into()).into()),
+        }
+    }
+    log::info!("stopped");
+    Ok(String::new())
 }
 
-/// The end of any thread, even by a panic, ends the command, so that its supervisor restarts it.
+fn shards_in(arguments: &Run) -> Result<(Subject, Vec<Replicas>), Unfinished> {
+    if let Some(Cluster { name, shards, .. }) = Cluster::named_by(&arguments.shard.files)? {
+        return Ok((Subject { name, shards: Some(shards.len() as u16) }, shards));
+    }
+    let shard = Replicas::of(&arguments.shard)?;
+    let settings = &shard.configuration.settings;
+    if settings.cluster.is_some() {
+        let text = "this shard belongs to a cluster; give the cluster file";
+        return Err(Unfinished::Arguments(text.to_owned()));
+    }
+    let name = settings.shard_name.as_ref().map(ToString::to_string).unwrap_or_default();
+    Ok((Subject { name, shards: None }, vec![shard]))
+}
+
+fn forward_signals(events: Sender<Event>) -> Result<(), Error> {
+    let mut signals = Signals::new([SIGTERM, SIGINT]).map_err(Error::Signals)?;
+    std::thread::spawn(move || signals.forever().try_for_each(|_| events.send(Event::Signal)));
+    Ok(())
+}
+
 fn spawn(
     context: &Arc<Context>,
-    ends: &mpsc::Sender<String>,
-    work: impl FnOnce(&Context) -> String + Send + 'static,
+    events: &Sender<Event>,
+    work: impl FnOnce(&Context) -> Result<(), Error> + Send + 'static,
 ) {
-    let (context, ends) = (context.clone(), ends.clone());
+    let (context, events) = (context.clone(), events.clone());
     std::thread::spawn(move || {
-        let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| work(&context)));
-        let cause = ended.unwrap_or_else(|_| "the archiver has met an internal error".to_owned());
-        let _ = ends.send(context.journal.labelled(&cause));
+        let ended = catch_unwind(AssertUnwindSafe(|| work(&context))).unwrap_or(Err(Error::Panic));
+        let _ = events.send(match ended {
+            Ok(()) => Event::Stopped,
+            Err(error) => Event::Failed(context.journal.labelled(&error.to_string())),
+        });
     });
 }
 
-fn keep_tidy(context: &Context) -> String {
+/// Stops when the sender of `stop` is dropped.
+fn write_increments(context: &Context, stop: &Receiver<()>) -> Result<(), Error> {
+    let mut increments = Increments::resume(context)?;
+    while stop.recv_timeout(increments.step()?) == Err(RecvTimeoutError::Timeout) {}
+    increments.finish()
+}
+
+fn take_backups(context: &Context, is_wanted: bool) -> Result<(), Error> {
+    let mut backups = Backups::new(context, is_wanted);
     loop {
-        let pause = match upkeep::run(&context.directory, time::now(), context.keep) {
-            Ok(()) => UPKEEP_INTERVAL,
-            Err(cause) => {
-                context.journal.warn(&format!("cannot merge or delete old files: {cause}"));
-                UPKEEP_INTERVAL_AFTER_ERROR
-            }
-        };
-        std::thread::sleep(pause);
-        // The members may all be replaced while one source serves without an error.
-        context.finder.follow_members();
+        let version = context.tip.version();
+        context.tip.await_change(version, backups.step()?);
     }
 }
 
-/// A file that is written outside the chains, because NFS makes its creation list the directory.
-fn create_file(directory: &Path, kind: &str) -> io::Result<BackupFile> {
-    BackupFile::create(&directory.join(kind), |_| ()).map_err(io::Error::other)
+fn keep_tidy(context: &Context) -> Result<(), Error> {
+    let mut upkeep = Upkeep::new(context);
+    loop {
+        std::thread::sleep(upkeep.step());
+        // The members may all be replaced while one source serves without an error.
+        context.shard.follow_members();
+    }
 }
 
-/// Gives a complete file its place in a chain.
+/// Gives a complete file its place in a chain. It was written outside the chains, because NFS makes
+/// its creation list the directory.
 fn publish(mut file: BackupFile, path: PathBuf) -> io::Result<()> {
     file.set_path(path.clone());
     file.commit().inspect_err(|error| {

@@ -1,6 +1,7 @@
 //! The end of the chain that is being written.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::time::Duration;
 
 use mako_raft::backup::archive::{BackupName, Chain, ConfirmedCommit};
 
@@ -18,7 +19,7 @@ pub struct Tip {
     /// The hash of its last entry, or 0 if no replica had that.
     pub hash: u64,
     /// A replica that is known to have the chain's history.
-    pub source: Option<Arc<Source>>,
+    pub source: Option<Arc<dyn Source>>,
     /// What this process has written to the chain's increments.
     pub bytes: u64,
 }
@@ -26,7 +27,8 @@ pub struct Tip {
 /// The thread of the increments writes the tip, and that of the backups the newest backup.
 #[derive(Default)]
 pub struct SharedTip {
-    tip: Mutex<Option<Tip>>,
+    /// With the number of its changes.
+    tip: Mutex<(Option<Tip>, u64)>,
     changed: Condvar,
     backup: Mutex<Option<BackupName>>,
 }
@@ -34,18 +36,26 @@ pub struct SharedTip {
 impl SharedTip {
     /// `None` means that the chain has ended.
     pub fn set(&self, tip: Option<Tip>) {
-        *self.lock() = tip;
+        let (current, version) = &mut *self.lock();
+        (*current, *version) = (tip, *version + 1);
         self.changed.notify_all();
     }
 
-    /// Waits for a tip that is wanted.
-    pub fn wait(&self, is_wanted: impl Fn(&Tip) -> bool) -> Tip {
-        let tip = self.changed.wait_while(self.lock(), |tip| !tip.as_ref().is_some_and(&is_wanted));
-        tip.expect(POISONED).clone().expect("it was waited for")
+    pub fn get(&self) -> Option<Tip> {
+        self.lock().0.clone()
+    }
+
+    pub fn version(&self) -> u64 {
+        self.lock().1
+    }
+
+    pub fn await_change(&self, seen: u64, timeout: Duration) {
+        let is_same = |(_, version): &mut (Option<Tip>, u64)| *version == seen;
+        drop(self.changed.wait_timeout_while(self.lock(), timeout, is_same).expect(POISONED));
     }
 
     pub fn is_in(&self, chain: &Chain) -> bool {
-        self.lock().as_ref().is_some_and(|tip| tip.chain.name() == chain.name())
+        self.lock().0.as_ref().is_some_and(|tip| tip.chain.name() == chain.name())
     }
 
     pub fn set_backup(&self, backup: Option<BackupName>) {
@@ -56,7 +66,7 @@ impl SharedTip {
         self.backup.lock().expect(POISONED).filter(|it| it.chain == chain.name().id)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Tip>> {
+    fn lock(&self) -> MutexGuard<'_, (Option<Tip>, u64)> {
         self.tip.lock().expect(POISONED)
     }
 }

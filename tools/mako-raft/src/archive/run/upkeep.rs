@@ -1,16 +1,20 @@
-//! Applies the retention, and merges small increments. It keeps no state, so it can stop anywhere.
+//! The work on finished files. It merges small increments itself, and can stop anywhere.
 
-use std::fs;
-use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use mako_raft::backup::archive::{
-    BackupName, Chain, FileName, IncrementHeader, IncrementName, IncrementWriter, Listing,
+    Chain, Damage, IncrementHeader, IncrementName, IncrementWriter, Listing,
 };
 
-use super::{create_file, publish};
+use super::retention::{expire, remove};
+use super::{publish, scrub, Context};
+use crate::archive::directory::create_file;
+use crate::archive::error::Error;
 
+const INTERVAL: Duration = Duration::from_secs(60);
+/// Each attempt may read a whole backup.
+const INTERVAL_AFTER_ERROR: Duration = Duration::from_secs(600);
 /// Only this many of a chain's newest increments are looked at, which covers over five hours.
 const RECENT_INCREMENTS: u64 = 20_000;
 /// Larger increments would be written twice for little gain.
@@ -21,18 +25,36 @@ const GROUP_BYTES_MAX: u64 = 64 << 20;
 const GROUP_MS_MAX: u64 = 3_600_000;
 /// A copy or a restore that has listed the small files gets this long to read them.
 const GRACE: Duration = Duration::from_secs(3_600);
-/// The retention can delete only what precedes a backup, so there is at least one each day.
-const BACKUP_INTERVAL_MAX_MS: u64 = 86_400_000;
-/// A chain gets this name before it is deleted, so that no reader sees a part of it.
-const EXPIRED_CHAIN: &str = "expired.partial";
 
-pub fn backup_interval(keep: u64) -> u64 {
-    keep.min(BACKUP_INTERVAL_MAX_MS)
+pub(super) struct Upkeep<'a> {
+    context: &'a Context,
+    scrubbed_until: u64,
 }
 
-/// The last `keep` milliseconds stay restorable. A failure of one step does not prevent the others.
-pub fn run(directory: &Path, now: u64, keep: u64) -> Result<(), String> {
-    let mut result = expire(directory, now, keep);
+impl<'a> Upkeep<'a> {
+    pub fn new(context: &'a Context) -> Self {
+        Self { context, scrubbed_until: context.clock.now() }
+    }
+
+    /// A failure of one task does not prevent the others. Returns the pause before the next step.
+    pub fn step(&mut self) -> Duration {
+        let Context { directory, journal, retention, clock, .. } = self.context;
+        let now = clock.now();
+        let expired = expire(directory, now, *retention, &|text| journal.info(text));
+        let merged = merge_increments(directory, now);
+        let since = std::mem::replace(&mut self.scrubbed_until, now);
+        for damage in scrub::check_weekly(directory, since, now).unwrap_or_else(|it| vec![it]) {
+            journal.warn(&format!("{damage}; mako-raft archive verify shows what remains"));
+        }
+        let Err(error) = expired.and(merged) else { return INTERVAL };
+        journal.warn(&format!("cannot merge or delete old files: {error}"));
+        INTERVAL_AFTER_ERROR
+    }
+}
+
+/// Also deletes the increments that were merged earlier.
+pub fn merge_increments(directory: &Path, now: u64) -> Result<(), Error> {
+    let mut result = Ok(());
     for chain in Chain::all_in(directory)? {
         let listing = Listing::of_recent(chain, RECENT_INCREMENTS)?;
         result = result.and(remove_merged(&listing, now));
@@ -43,54 +65,7 @@ pub fn run(directory: &Path, now: u64, keep: u64) -> Result<(), String> {
     result
 }
 
-/// Deletes what precedes the newest backup that is `keep` old, once that has been verified.
-fn expire(directory: &Path, now: u64, keep: u64) -> Result<(), String> {
-    let expired = directory.join(EXPIRED_CHAIN);
-    ignore_absence(fs::remove_dir_all(&expired), &expired)?;
-    let chains = Chain::all_in(directory)?.into_iter().map(|it| Listing::of_recent(it, 1));
-    let chains = chains.collect::<Result<Vec<_>, _>>()?;
-    // The age is a sum of bounded intervals, so that a clock that jumps cannot expire everything.
-    let (mut age, mut later) = (0, now);
-    let is_old_enough = |backup: &&BackupName| {
-        let interval = std::mem::replace(&mut later, backup.time).saturating_sub(backup.time);
-        age += interval.min(backup_interval(keep));
-        age >= keep
-    };
-    let Some(kept) = chains.iter().flat_map(Listing::backups).rfind(is_old_enough) else {
-        return Ok(());
-    };
-    let position = chains.iter().take_while(|it| it.chain().name().id != kept.chain).count();
-    let is_recent = |it: &IncrementName| it.to <= now && now - it.to < keep;
-    let old_chains = chains[..position].iter().take_while(|it| !it.sequence().any(is_recent));
-    let (chain, backups) = (chains[position].chain(), chains[position].backups());
-    let old_backups = &backups[..backups.partition_point(|it| it.number < kept.number)];
-    let marker = chain.path().join(Listing::EXPIRING);
-    let has_old_files = !old_backups.is_empty() || marker.exists();
-    if has_old_files || old_chains.clone().next().is_some() {
-        chain.verify_backup(kept)?;
-    }
-    for path in old_chains.map(|it| it.chain().path()) {
-        ignore_absence(
-            fs::rename(path, &expired).and_then(|()| fs::remove_dir_all(&expired)),
-            path,
-        )?;
-    }
-    if !has_old_files {
-        return Ok(());
-    }
-    // A disk that is too full for the marker needs the deletion all the more.
-    let _ = fs::File::create(&marker);
-    let mut result = old_backups.iter().try_for_each(|it| remove(&chain.file(it)));
-    chain.for_each(&mut |name| match name {
-        Ok(FileName::Increment(it)) if it.chain == kept.chain && it.through < kept.first => {
-            result = result.clone().and_then(|()| remove(&chain.file(&it)));
-        }
-        Ok(_) | Err(_) => {}
-    })?;
-    result.and_then(|()| remove(&marker))
-}
-
-fn remove_merged(listing: &Listing, now: u64) -> Result<(), String> {
+fn remove_merged(listing: &Listing, now: u64) -> Result<(), Error> {
     let (chain, now) = (listing.chain(), SystemTime::UNIX_EPOCH + Duration::from_millis(now));
     let mut rest = listing.increments();
     while let Some((merged, later)) = rest.split_first() {
@@ -142,7 +117,7 @@ fn groups(listing: &Listing) -> Vec<Vec<IncrementName>> {
     groups
 }
 
-fn merge(directory: &Path, chain: &Chain, group: &[IncrementName]) -> Result<(), String> {
+fn merge(directory: &Path, chain: &Chain, group: &[IncrementName]) -> Result<(), Error> {
     let mut merged = chain.open_increment(&group[0])?.header().clone();
     for name in &group[1..] {
         let IncrementHeader { numbers, commits, backup, .. } =
@@ -152,12 +127,12 @@ fn merge(directory: &Path, chain: &Chain, group: &[IncrementName]) -> Result<(),
         merged.commits.extend(&commits[1..]);
     }
     let path = chain.file(&IncrementName::of(&merged));
-    let failed = |error| format!("cannot write {}: {error}", path.display());
-    let mut file = create_file(directory, "merged").map_err(failed)?;
+    let failed = Error::file("write", &path);
+    let mut file = create_file(&directory.join("merged")).map_err(failed)?;
     let (mut writer, mut hash) = (IncrementWriter::new(&mut file, &merged).map_err(failed)?, 0);
     for name in group {
         let mut reader = chain.open_increment(name)?;
-        let damaged = |cause| format!("{}: {cause}", chain.file(name).display());
+        let damaged = |cause| Damage { path: chain.file(name), cause };
         while let Some(entries) = reader.next_entries().map_err(damaged)? {
             writer.entries(&entries).map_err(failed)?;
         }
@@ -165,17 +140,4 @@ fn merge(directory: &Path, chain: &Chain, group: &[IncrementName]) -> Result<(),
     }
     writer.finish(hash).map_err(failed)?;
     publish(file, path.clone()).map_err(failed)
-}
-
-fn remove(path: &Path) -> Result<(), String> {
-    ignore_absence(fs::remove_file(path), path)
-}
-
-fn ignore_absence(removal: io::Result<()>, path: &Path) -> Result<(), String> {
-    match removal {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(format!("cannot delete {}: {error}", path.display()))
-        }
-        _ => Ok(()),
-    }
 }
