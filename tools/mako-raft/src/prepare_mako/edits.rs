@@ -7,6 +7,7 @@ use super::place::Anchor::{self, After, AfterIncludes, Before};
 use super::place::Check::{AtMostOnce, Known, Once};
 use super::place::Edit::{self, Inline, Insert, Replace};
 use super::place::Place;
+use super::startup;
 
 /// Each file with its places.
 pub type Sources<'a> = &'a [(&'a str, &'a [Place])];
@@ -63,6 +64,7 @@ const WRAPPER_DEFINITIONS: &[Place] =
     &[inline!(Once, "mbta_wrapper::thr_arena"), inline!(Once, "mbta_ordered_index::arena")];
 
 const DBTEST: &[Place] = &[
+    startup::SHUTDOWN,
     Place {
         scope: None,
         edits: &[Insert {

@@ -112,6 +112,9 @@ impl Plan {
                 self.keeps_hand_edits = true;
                 prepare_source(start, places)?
             }
+            Mode::ReplicationOnly if path == DBTEST_FILE => {
+                prepare_source(start, &[startup::SHUTDOWN])?
+            }
             Mode::ReplicationOnly => start,
         };
         let versions = next_versions(recorded, &current, &new);

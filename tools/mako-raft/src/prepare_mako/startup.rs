@@ -1,9 +1,9 @@
-//! The edit of Mako's own startup, which both modes make. `README.md` gives the reason.
+//! The edits of Mako's own startup and shutdown, which both modes make. `README.md` gives the reasons.
 
 use super::cmake::OPTION;
 use super::place::Anchor::Before;
-use super::place::Check::Once;
-use super::place::Edit::Insert;
+use super::place::Check::{AtMostOnce, Once};
+use super::place::Edit::{Insert, Replace};
 use super::place::Place;
 use super::tokens::{definitions, tokenize};
 
@@ -20,6 +20,13 @@ const DECLARATION: Place = Place {
         variants: &[],
     }],
     check: Once("int mako_raft_declare_sole_executor"),
+};
+
+/// In `dbtest.cc`. A tree without that statement needs no edit.
+pub const SHUTDOWN: Place = Place {
+    scope: None,
+    edits: &[Replace { old: &["delete db;"], new: "{ /* Detached threads may still use db. */ }" }],
+    check: AtMostOnce("delete db;"),
 };
 
 const DEFAULT_CODES: &str = "#ifdef MAKO_USE_RAFT\n\

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use super::super::edits::DBTEST_FILE;
 use super::super::record::Versions;
 use super::super::requirements::NAMES;
 use super::super::Mode::{Failover, ReplicationOnly, Undo};
@@ -86,6 +87,17 @@ fn a_tree_whose_startup_cannot_be_edited_is_refused_in_both_modes() {
     model.replace(startup::PATH, "setup(1)", "renamed(1)");
     for mode in [Failover, ReplicationOnly] {
         model.refuses(mode, &["mako.hh: line 6: `init_env` has no single place"]);
+    }
+}
+
+#[test]
+fn dbtest_does_not_free_the_database_under_its_detached_threads() {
+    for mode in [Failover, ReplicationOnly] {
+        let model = Model::unedited();
+        let workers = "void run_workers() {\n  delete db;\n  delete ctx->db;\n}\n";
+        model.write(DBTEST_FILE, &(model.read(DBTEST_FILE) + workers));
+        let file = model.round_trip(mode, DBTEST_FILE);
+        assert!(!file.contains("delete db") && file.contains("delete ctx->db;"), "{file}");
     }
 }
 
