@@ -1,11 +1,12 @@
 //! Ledgers that execute first, after a log was dropped, and with a sole executor.
 
-use crate::script::{process, seconds_served, serving, status};
+use crate::script::{process, seconds_served, serving, started, status};
 use crate::sim::checks::Checked;
 use crate::sim::faults::hosts::drop_log;
 use crate::sim::operator::{self, status::problem};
 use crate::sim::plan::Feature::{Discovery, Disks, Pause, Snapshots, SoleExecutor};
 use crate::sim::plan::Plan;
+use crate::sim::world::World;
 
 /// It keeps its term, so the logs that it replays are not those of an earlier leader.
 #[test]
@@ -51,5 +52,18 @@ fn a_sole_executor_outlasts_a_stall_and_stops_after_a_restart() -> Checked {
         world.start(0);
         world.expect("it exits", |it| it.process(0).is_none())?;
     }
+    Ok(())
+}
+
+/// The others never campaign, so nobody could admit it.
+#[test]
+fn a_sole_executor_stops_after_a_restart_before_the_first_election() -> Checked {
+    let mut world = started(Plan::fixed(0, &[Discovery, SoleExecutor]));
+    let is_member = |world: &World, at| process(world, at).replica.status().member.is_some();
+    assert!(world.run_until(10_000_000, |it| is_member(it, 1) && is_member(it, 2))?);
+    world.kill(0, "crash");
+    world.start(0);
+    world.expect("it exits", |it| it.process(0).is_none())?;
+    assert_eq!(status(&world, 1).last.0, 0);
     Ok(())
 }

@@ -8,9 +8,11 @@ use crate::replica::host::{
     Action, Claims, Host, Impediments, Overflow, OwnTerm, Retirement, Stop, View,
 };
 use crate::replica::levels::Use;
+use crate::replica::lineage::Lineage;
 use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
 use crate::replica::membership::host_format;
+use crate::replica::message::Standing;
 use crate::replica::milestone::Milestone;
 use crate::replica::node::Node;
 use crate::replica::notifier::HostReport;
@@ -246,9 +248,17 @@ impl Replica {
         }
         let own_end = self.node().map(Node::log_end).unwrap_or_default();
         let standings = || self.peers.connected().filter_map(|(_, peer)| peer.standing.as_ref());
+        // Only a leader could admit this process to a lineage that its predecessor has founded.
+        let is_excluded_from = |lineage: &Lineage| {
+            self.node().is_none() && lineage.member_of(self.config.me, self.config.run).is_none()
+        };
+        let is_ahead = |its: &Standing| {
+            let Some((lineage, _)) = &its.member else { return false };
+            !its.leaving && (its.log_end > own_end || is_excluded_from(lineage))
+        };
         let is_behind = !database.has_led()
             && self.node().and_then(Node::leader).is_none()
-            && standings().any(|its| its.member.is_some() && !its.leaving && its.log_end > own_end);
+            && standings().any(is_ahead);
         if is_behind || self.dispatcher.streams().has_foreign_data() {
             self.stop(
                 "the shard has the logs of an earlier run, and this program always starts with an \
