@@ -10,7 +10,6 @@ use super::{
     bank, completeness, ensure, lineages, reads, snapshots, sole_executor, Checked, Violation,
 };
 use crate::sim::coverage::Count;
-use crate::sim::host::ledger::Ledger;
 use crate::sim::host::Contents;
 use crate::sim::plan::{position, Feature};
 use crate::sim::process::Process;
@@ -133,7 +132,7 @@ fn lose(
     let (life, cx) = (&mut world.lives[id], &mut world.cx);
     let logs = life.threads.intakes.account.lose(position(partition), count as usize)?;
     cx.story(|| format!("loses {count} logs of partition {partition}"));
-    let has_gap = life.host.ledger().is_some_and(Ledger::has_gap);
+    let has_gap = life.has_gap();
     if let Some(ledger) = life.host.ledger_mut() {
         ledger.log_lost();
     }
@@ -199,7 +198,7 @@ fn announce(world: &mut World, id: LifeId, change: Leadership) -> Checked {
     let life = &world.lives[id];
     // An adoption, a halt, a removal or the end of a host's execution needs no known successor.
     let adopts = world.incarnations(life.shard).any(|it| it.snapshots.may_adopt(&it.status));
-    let has_gap = life.host.ledger().is_some_and(Ledger::has_gap);
+    let has_gap = life.has_gap();
     let may_step_down = adopts || has_gap || life.host.has_watermark() || is_excluded(world, life);
     world.lives[id].intakes.account.announce(change, may_step_down)?;
     let life = &world.lives[id];

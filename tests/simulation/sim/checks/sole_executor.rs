@@ -5,7 +5,6 @@ use mako_raft::replica::output::{Event, Leadership};
 
 use super::exemptions::Exemption;
 use super::{ensure, tolerance, Violation};
-use crate::sim::host::ledger::Ledger;
 use crate::sim::operator::status;
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
@@ -41,7 +40,7 @@ pub fn check_event(world: &mut World, id: LifeId, event: &Event) -> Result<bool,
     }
     let life = &world.lives[id];
     let name = || format!("p{}", life.machine);
-    let has_gap = is_executor(world, life) && life.host.ledger().is_some_and(Ledger::has_gap);
+    let has_gap = is_executor(world, life) && life.has_gap();
     match *event {
         Event::Leader { leader: Some(leader), .. } => {
             let is_right = world.cx.plan.designated == Some(leader);
@@ -72,7 +71,7 @@ pub fn may_continue(world: &mut World) -> Result<bool, Violation> {
     let executor = incarnations(world).last().expect("it has been started");
     let promises_failover = status::allows_loss(world, executor.machine);
     ensure(!promises_failover, "the status never spares the sole executor", || world.summary())?;
-    let has_gap = executor.host.ledger().is_some_and(Ledger::has_gap);
+    let has_gap = executor.has_gap();
     let has_ended = !executor.is_alive() || executor.is_leaving() || has_gap;
     ensure(!has_ended || !status::is_zero(world, SHARD), "an ended run is reported", || {
         world.summary()

@@ -43,6 +43,8 @@ use super::world::{MachineId, World, LIVENESS_MS, POLL_US};
 
 /// The operator reacts after no host could execute for this long.
 const NO_EXECUTOR_US: u64 = 3_000_000;
+/// After this many starts in a row that lose the host's early logs, the operator tries no further.
+pub const RESTARTS_MAX: usize = 3;
 
 /// Starts every process, and often waits for a leader before the faults begin.
 pub fn deploy(world: &mut World) -> Checked {
@@ -199,7 +201,7 @@ fn needs_replay(world: &World, shard: usize) -> bool {
 pub fn loses_early_logs_at_each_start(world: &World, life: &Process) -> bool {
     let starts = world.incarnations(life.shard).rev().filter(|it| it.machine == life.machine);
     let has_lost = |it: &&Process| it.account().announcements == 0 && it.status.lost_accepted;
-    starts.take_while(has_lost).count() >= 3
+    starts.take_while(has_lost).count() >= RESTARTS_MAX
 }
 
 /// Starts a member with the current file and software.

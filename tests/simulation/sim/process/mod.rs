@@ -234,6 +234,11 @@ impl Process {
         self.account().announced
     }
 
+    /// Its host has executed a log that was dropped or lost.
+    pub fn has_gap(&self) -> bool {
+        self.host.ledger().is_some_and(|ledger| ledger.has_gap())
+    }
+
     /// Its host has been told that it leads, and is not paused.
     pub fn is_executing(&self) -> bool {
         match &self.host {

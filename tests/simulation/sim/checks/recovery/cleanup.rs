@@ -9,7 +9,6 @@ use mako_raft::types::members::MemberTable;
 use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::lineages::HALT_US;
 use crate::sim::checks::{ensure, Checked, Violation};
-use crate::sim::host::ledger::Ledger;
 use crate::sim::operator::{self, careless};
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
@@ -92,7 +91,7 @@ fn keep_one_lineage(world: &mut World) -> Result<Arc<MemberTable>, Violation> {
     while world.now() < last_stop + 1_000 * TIMEOUT_MS {
         let is_candidate = |it: &&Process| {
             it.seen.voter_since.is_some()
-                && !it.host.ledger().is_some_and(Ledger::has_gap)
+                && !it.has_gap()
                 && it.table.staying().any(|member| machine_at(member.address.port) == it.machine)
         };
         let rank = |it: &&Process| (accepts_logs(it), it.status.term, it.status.last);

@@ -11,7 +11,6 @@ use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::settling::Phase;
 use crate::sim::checks::{ensure, tolerance, Checked, Violation};
 use crate::sim::coverage::Count;
-use crate::sim::host::ledger::Ledger;
 use crate::sim::operator;
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
@@ -26,17 +25,25 @@ const PROBE_MS: u64 = 5_000;
 
 pub(super) fn finish(world: &mut World) -> Checked {
     let began_us = world.now();
-    // The last host that may execute can still lose a log after the faults, as in a transfer.
-    loop {
+    // Each voter may lose its early logs at every restart, until the operator gives up on it. The last
+    // host that may execute can also lose a log after the faults, through a stall or in a transfer.
+    for _ in 0..=operator::RESTARTS_MAX * world.voters(SHARD).len() + 2 {
         if !await_executor(world)? {
             return Ok(());
         }
-        await_health_or(world, has_no_executor)?;
-        if !has_no_executor(world) {
-            break;
+        if settle(world, began_us)? {
+            return audit(world);
         }
-        let is_in_time = world.now() - began_us < 4_000 * SETTLE_MS;
-        ensure(is_in_time, "a repaired host keeps executing", || world.summary())?;
+    }
+    ensure(false, "a repaired host keeps executing", || world.summary())
+}
+
+/// Waits for a healthy shard, and then for equal streams. Returns false as soon as no host may
+/// execute.
+fn settle(world: &mut World, began_us: u64) -> Result<bool, Violation> {
+    await_health_or(world, has_no_executor)?;
+    if has_no_executor(world) {
+        return Ok(false);
     }
     world.cx.settled(Phase::Recovery, began_us);
     compaction::check(world)?;
@@ -53,11 +60,14 @@ pub(super) fn finish(world: &mut World) -> Checked {
                 is_settled(it)
             }
         })?;
-        // The leader can still lose its last logs, as through a stall that began during the faults.
         if has_no_executor(world) {
-            return finish(world);
+            return Ok(false);
         }
     }
+    Ok(true)
+}
+
+fn audit(world: &mut World) -> Checked {
     probe(world)?;
     adopt_if_needed(world)?;
     world.cx.is_audited = true;
@@ -72,26 +82,26 @@ pub(super) fn finish(world: &mut World) -> Checked {
 /// Whether no voter may execute, because each lacks logs or has executed one that is missing.
 /// A leader with such a gap passes leadership only to a database that has not diverged at all.
 pub fn has_no_executor(world: &World) -> bool {
-    let has_gap = |it: &Process| it.host.ledger().is_some_and(Ledger::has_gap);
     let cannot_execute = |it: &Process| {
-        has_gap(it)
+        it.has_gap()
             || !has_complete_database(world, it)
-            || state(it) == DatabaseState::Diverged && world.leader(SHARD).is_some_and(has_gap)
+            || state(it) == DatabaseState::Diverged
+                && world.leader(SHARD).is_some_and(Process::has_gap)
     };
     let mut voters = world.voters(SHARD).into_iter().map(|it| world.process(it));
-    world.running(SHARD).any(has_gap) && voters.all(|it| it.is_some_and(cannot_execute))
+    world.running(SHARD).any(Process::has_gap) && voters.all(|it| it.is_some_and(cannot_execute))
 }
 
 /// The operator restarts or adopts a database if no host may execute. Returns false if the shard
 /// allows neither.
 fn await_executor(world: &mut World) -> Result<bool, Violation> {
-    if world.poll(2 * SETTLE_MS, |it| !has_no_executor(it))? {
+    if world.poll(SETTLE_MS, |it| !has_no_executor(it))? {
         return Ok(true);
     }
     let advice = operator::status::problem(world, SHARD);
     ensure(advice.starts_with("Err(Failed"), "the status is 1 if no host may execute", || advice)?;
     let can_restart = |it: &Process| {
-        it.host.ledger().is_some_and(Ledger::has_gap)
+        it.has_gap()
             && state(it) == DatabaseState::Diverged
             && !operator::loses_early_logs_at_each_start(world, it)
             && tolerance::may_crash(world, it.id)
@@ -99,7 +109,9 @@ fn await_executor(world: &mut World) -> Result<bool, Violation> {
     let can_adopt = world.running(SHARD).all(|it| it.host.saving_ledger().is_some())
         && all_know(world, Level::EPOCHS);
     let has_remedy = can_adopt || world.running(SHARD).any(can_restart);
-    Ok(!world.cx.exempt_if(!has_remedy, Exemption::NoExecutor))
+    ensure(!has_remedy, "a repair lets a host execute", || world.summary())?;
+    world.cx.exempt(Exemption::NoExecutor);
+    Ok(false)
 }
 
 /// The replica that the files prefer, unless a command has overridden them.
@@ -148,7 +160,7 @@ pub fn is_healthy(world: &World) -> Result<(), String> {
         let is_diverged = it.host.saving_ledger().is_some() && state(it) == DatabaseState::Diverged;
         let is_avoided = leader.status.avoided.iter().any(|&(process, _)| process == it.me);
         let is_unfit = it.status.lost_accepted || it.status.is_witness || should_load(it);
-        is_unfit || is_diverged || is_avoided || it.host.ledger().is_some_and(Ledger::has_gap)
+        is_unfit || is_diverged || is_avoided || it.has_gap()
     };
     match preferred(world).filter(|it| it.id != leader.id && !is_excused(it)) {
         Some(preferred) => {
