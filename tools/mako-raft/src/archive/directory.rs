@@ -58,8 +58,7 @@ impl Archive {
             });
         }
         let subject = read_marker(path)?.unwrap_or_else(|cause| {
-            // One shard of a cluster has none.
-            if !path.join("..").join(MARKER).exists() {
+            if cluster_around(path).is_none() {
                 crate::complain(&format!("warning: {cause}"));
             }
             let shards = (0..u16::MAX).take_while(|&it| shard_path(path, it).exists()).count();
@@ -107,7 +106,8 @@ impl Archive {
     }
 
     pub fn retention(&self) -> Result<Retention, Error> {
-        Ok(Retention::read(&self.path)?.unwrap_or(Retention::Forever))
+        let whole = cluster_around(&self.path).unwrap_or_else(|| self.path.clone());
+        Ok(Retention::read(&whole)?.unwrap_or(Retention::Forever))
     }
 
     /// Stores the retention if one is given, and returns the one that now applies.
@@ -161,6 +161,12 @@ fn check_owner(archive: &Path) -> Result<(), Error> {
         return Ok(());
     }
     Err(Error::OtherOwner(model.to_owned(), owner))
+}
+
+/// The archive of the cluster, if this is the directory of one of its shards, which has no marker.
+fn cluster_around(path: &Path) -> Option<PathBuf> {
+    let parent = path.join("..");
+    (!path.join(MARKER).exists() && parent.join(MARKER).exists()).then_some(parent)
 }
 
 fn shard_path(archive: &Path, shard: u16) -> PathBuf {

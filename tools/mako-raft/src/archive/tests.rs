@@ -199,9 +199,11 @@ fn a_time_that_the_clock_has_shown_twice_needs_a_chain() {
 #[test]
 fn a_restore_does_not_choose_between_histories() {
     use Reason::{Adoption, Contradiction, Damage, Gap, Lineage, Start};
+    /// With its number and lineage.
+    type Later = (u64, Reason, u64);
     let restored = restored_lineage();
     // The chains after one of lineage 7, and the last chains of the histories.
-    let cases: [(&[(u64, Reason, u64)], &[u32]); 10] = [
+    let cases: [(&[Later], &[u32]); 10] = [
         (&[(2, Gap, 7), (3, Adoption, 7), (4, Damage, 7)], &[]),
         (&[(2, Lineage, restored), (3, Gap, restored)], &[]),
         (&[(2, Lineage, 8), (3, Lineage, restored)], &[]),
