@@ -106,8 +106,14 @@ fn await_executor(world: &mut World) -> Result<bool, Violation> {
             && !operator::loses_early_logs_at_each_start(world, it)
             && tolerance::may_crash(world, it.id)
     };
+    // While a source exists, the leader refuses an adoption, and only a restart lets a voter load.
+    let may_restart_voter =
+        |id| world.process(id).is_some_and(|it| tolerance::may_crash(world, it.id));
+    let is_refused = world.leader(SHARD).is_some_and(|it| it.status.snapshot.sources > 0)
+        && !world.voters(SHARD).into_iter().any(may_restart_voter);
     let can_adopt = world.running(SHARD).all(|it| it.host.saving_ledger().is_some())
-        && all_know(world, Level::EPOCHS);
+        && all_know(world, Level::EPOCHS)
+        && !is_refused;
     let has_remedy = can_adopt || world.running(SHARD).any(can_restart);
     ensure(!has_remedy, "a repair lets a host execute", || world.summary())?;
     world.cx.exempt(Exemption::NoExecutor);
