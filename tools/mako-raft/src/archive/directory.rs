@@ -110,14 +110,6 @@ impl Archive {
         Ok(Retention::read(&whole)?.unwrap_or(Retention::Forever))
     }
 
-    /// Stores the retention if one is given, and returns the one that now applies.
-    pub fn update_retention(&self, given: Option<Retention>) -> Result<Retention, Error> {
-        if let Some(retention) = given {
-            retention.store(&self.path)?;
-        }
-        self.retention()
-    }
-
     /// The directory of each shard's chains.
     pub fn shards(&self) -> Vec<PathBuf> {
         match self.subject.shards {

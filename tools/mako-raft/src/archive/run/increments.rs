@@ -197,7 +197,7 @@ impl<'a> Increments<'a> {
         Ok(RETRY_PAUSE)
     }
 
-    /// Refuses a shard other than the archive's, and records the fingerprint of one that is accepted.
+    /// Refuses a shard other than the archive's, and otherwise records it and the retention.
     fn check_shard(&self, found: Fingerprint, lineage: u64) -> Result<(), Error> {
         let Context { directory, is_named, moved_to, journal, .. } = self.context;
         let is_ours = *is_named
@@ -207,7 +207,8 @@ impl<'a> Increments<'a> {
         if !is_ours {
             return Err(Error::OtherShard(directory.clone(), found));
         }
-        // Without the record, the archiver only refuses more.
+        self.context.retention.store(&self.context.root)?;
+        // Without this record, the archiver only refuses more.
         if let Err(error) = found.store(directory) {
             journal.warn(&error.to_string());
         }

@@ -57,7 +57,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the workers of one shard share.
 struct Context {
+    /// The whole archive, and this shard's part of it.
+    root: PathBuf,
     directory: PathBuf,
+    /// It is stored only once the shard has proved to be the archive's.
     retention: Retention,
     /// The name has shown that this is the archive's shard.
     is_named: bool,
@@ -79,7 +82,7 @@ enum Event {
 pub fn run(arguments: &Run) -> Result<String, Unfinished> {
     let (subject, shards) = shards_in(arguments)?;
     let (archive, _lock) = Archive::lock(&arguments.directory, subject)?;
-    let retention = archive.update_retention(arguments.keep)?;
+    let retention = arguments.keep.map_or_else(|| archive.retention(), Ok)?;
     log::info!("{}", retention.describe());
 
     let (sender, events) = mpsc::channel();
@@ -88,6 +91,7 @@ pub fn run(arguments: &Run) -> Result<String, Unfinished> {
     for (number, (shard, directory)) in shards.into_iter().zip(archive.shards()).enumerate() {
         let number = archive.is_cluster().then_some(number);
         let context = Arc::new(Context {
+            root: archive.path.clone(),
             directory,
             retention,
             is_named: !archive.subject.name.is_empty(),

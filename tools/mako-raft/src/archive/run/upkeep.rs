@@ -11,6 +11,7 @@ use super::retention::{expire, remove};
 use super::{publish, scrub, Context};
 use crate::archive::directory::create_file;
 use crate::archive::error::Error;
+use crate::archive::records::{Record as _, Retention};
 
 const INTERVAL: Duration = Duration::from_secs(60);
 /// Each attempt may read a whole backup.
@@ -38,9 +39,13 @@ impl<'a> Upkeep<'a> {
 
     /// A failure of one task does not prevent the others. Returns the pause before the next step.
     pub fn step(&mut self) -> Duration {
-        let Context { directory, journal, retention, clock, .. } = self.context;
+        let Context { root, directory, journal, retention, clock, .. } = self.context;
         let now = clock.now();
-        let expired = expire(directory, now, *retention, &|text| journal.info(text));
+        // A shorter period than the stored one may have been meant for another shard's archive.
+        let expired = Retention::read(root).and_then(|stored| {
+            let retention = stored.unwrap_or(Retention::Forever).max(*retention);
+            expire(directory, now, retention, &|text| journal.info(text))
+        });
         let merged = merge_increments(directory, now);
         let since = std::mem::replace(&mut self.scrubbed_until, now);
         for damage in scrub::check_weekly(directory, since, now).unwrap_or_else(|it| vec![it]) {

@@ -48,8 +48,9 @@ impl Site {
 
     fn context(&self, keep: Option<&str>) -> Context {
         Context {
+            root: self.archive.path.clone(),
             directory: self.archive.path.clone(),
-            retention: self.archive.update_retention(keep.map(|it| it.parse().unwrap())).unwrap(),
+            retention: keep.map_or(self.archive.retention().unwrap(), |it| it.parse().unwrap()),
             is_named: false,
             moved_to: Vec::new(),
             shard: Arc::new(self.world.clone()),
@@ -325,4 +326,19 @@ fn another_shard_is_refused_unless_it_is_said_to_have_moved() {
     site.world.state().begin_lineage(10, 1);
     site.run(None, |_| ());
     assert_eq!(site.reasons().len(), 4);
+}
+
+#[test]
+fn the_retention_of_a_refused_archiver_deletes_nothing() {
+    let site = Site::new();
+    let start = site.world.now();
+    site.run(Some("30d"), |workers| (0..5).for_each(|_| workers.idle(24 * HOUR)));
+    site.world.state().fingerprint = Fingerprint(2);
+    site.world.state().begin_lineage(8, 1);
+    let context = site.context(Some("1h"));
+    let mut workers = site.workers(&context);
+    workers.upkeep.step();
+    assert_matches!(workers.increments.step(), Err(Error::OtherShard(..)));
+    site.check_restore(start + 2_000).unwrap();
+    assert_eq!(site.archive.retention().unwrap().to_string(), "30d");
 }
