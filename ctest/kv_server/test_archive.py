@@ -183,13 +183,19 @@ def test_a_clock_that_is_set_back_begins_a_new_chain(archived, program):
 
 
 def test_a_routine_backup_of_a_small_database_does_not_repeat_the_raft_log(archived):
-    _, writer, archive = archived()
+    shard, writer, archive = archived()
     writer.await_writes(200)
     writer.close()
     archive.close()
     # A period of less than a day is also the time between two backups.
     archive.start(keep="5s")
-    [backup] = wait_for("a second backup", lambda: list(archive.path.glob("*/000002_*.backup")))
+
+    def second_backups():
+        # The time of an idle shard advances only once a minute.
+        shard.leader().call("SET", "other", 1)
+        return list(archive.path.glob("*/000002_*.backup"))
+
+    [backup] = wait_for("a second backup", second_backups)
     assert backup.stat().st_size < 20_000, "each of the writes has added 8,000 bytes"
     archive.await_time(moment := time.time())
     archive.check_restore(moment, writer.writes)
