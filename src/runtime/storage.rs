@@ -44,9 +44,7 @@ impl Storage {
     /// A directory cannot be used.
     pub fn open(config: &RuntimeConfig) -> Result<Self, StartError> {
         let files: Arc<dyn FileSystem> = Arc::new(RealFiles);
-        let Some((directory, _)) = &config.disk else { return Self::in_memory(config) };
-        let segment_bytes = disk::segment_bytes_in(directory, config.limits.log_disk_bytes);
-        Self::open_on(config, segment_bytes, &files)
+        Self::open_on(config, disk::segment_bytes(config.limits.log_disk_bytes), &files)
     }
 
     /// The same with another file system and segment size.

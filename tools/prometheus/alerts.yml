@@ -114,7 +114,7 @@ groups:
         expr: >-
           mako_raft_disk_left_seconds < 900
           or mako_raft_disk_left_bytes < 1e9
-          unless mako_raft_disk_left_bytes > 1.5 * mako_raft_disk_reserve_bytes
+          unless mako_raft_disk_left_bytes > 1.2 * mako_raft_disk_reserve_bytes
         for: 1m
         labels: {severity: critical}
         annotations:

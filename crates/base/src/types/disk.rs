@@ -17,7 +17,7 @@ pub enum DiskState {
     Healthy,
     /// It keeps syncing much more slowly than the disk of another voter.
     Slow,
-    /// The Raft log on it cannot be read, or it has failed a write.
+    /// The Raft log on it cannot be read, or it has failed an operation in the last few seconds.
     Damaged,
     /// Only the reserve is free, so the replica takes no further logs.
     ShortOfSpace,
@@ -74,8 +74,10 @@ pub struct DiskReadings {
     pub space: Option<Space>,
     /// `None` if nothing probes the disk.
     pub probes: Option<Probes>,
-    /// See [`DiskState::Damaged`].
+    /// A part of the Raft log cannot be read.
     pub is_damaged: bool,
+    /// How many operations on the data directory the disk has failed.
+    pub failures: u64,
 }
 
 /// The space of a Raft log, in bytes.
@@ -85,9 +87,9 @@ pub struct Space {
     pub free_bytes: u64,
     /// Allocated to the current segment and the next, and not written yet.
     pub allocated_bytes: u64,
-    /// Taken by the log.
+    /// Taken by the log from its first entry on.
     pub log_bytes: u64,
-    /// The length of a full segment.
+    /// The length of a full segment, which follows the free space.
     pub segment_bytes: u64,
 }
 

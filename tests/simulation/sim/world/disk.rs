@@ -89,6 +89,8 @@ pub struct Disk {
     /// How often the log was compacted.
     compactions: u64,
     rewrites: u64,
+    /// The data of all entries that it was ever given.
+    appended_bytes: u64,
 }
 
 #[derive(Clone, Default)]
@@ -325,6 +327,10 @@ impl Disk {
         self.compactions
     }
 
+    pub fn appended_bytes(&self) -> u64 {
+        self.appended_bytes
+    }
+
     /// What the log has taken since its last checkpoint.
     pub fn log_bytes(&self) -> u64 {
         self.log.as_ref().map_or(0, DiskLog::bytes_since_checkpoint)
@@ -362,11 +368,11 @@ impl Disk {
             Space {
                 free_bytes: capacity.saturating_sub(self.files.used_bytes()) + spares,
                 allocated_bytes: log.room_bytes(),
-                log_bytes: room_left.log_bytes(),
+                log_bytes: room_left.entry_bytes(),
                 segment_bytes: self.opened_segment_bytes,
             }
         });
-        DiskReadings { space, probes: None, is_damaged: room_left.is_damaged() }
+        DiskReadings { space, probes: None, ..room_left.readings(false) }
     }
 
     /// Takes a write; it is not on disk before [`Disk::append`].
@@ -432,6 +438,8 @@ impl Disk {
         self.entries.extend(known);
         let compactions = batch.iter().filter(|write| write.cut.is_some()).count() as u64;
         self.compactions += compactions;
+        let entries = batch.iter().flat_map(|write| &write.entries);
+        self.appended_bytes += entries.map(|entry| entry.data.len() as u64).sum::<u64>();
         if self.os || batch.iter().any(|write| write.must_sync) {
             self.safe = self.written.clone();
         }

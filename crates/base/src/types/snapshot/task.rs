@@ -77,6 +77,8 @@ impl Eq for GapTask {}
 pub enum StoreTask {
     /// Reads the whole current snapshot. Ends with `Verified` or `Damaged`.
     Verify(Job),
+    /// Checks that the files of the current snapshot still exist. Only `Damaged` is reported.
+    Inspect(Job),
     /// Checks the free space and starts a draft.
     Create(Job, Box<Draft>),
     /// Appends to a part of the draft. Answered with `Written`.

@@ -1,14 +1,19 @@
 //! How much the Raft log may still grow.
 //!
 //! Only compaction frees space, and that needs a snapshot. The log therefore stops while the next
-//! snapshot still fits. From the top, the free space is divided like this:
+//! snapshot still fits, even if every log has made the database larger. From the top, the free
+//! space is divided like this:
 //!
 //! | part | used by |
 //! |---|---|
 //! | the slack | any log |
-//! | the allowance | what a save waits for: a checkpoint, or the end of a fragmented log or of a watermark |
-//! | the size of a snapshot | that snapshot, or a leader that commits its queue before it leaves |
+//! | the allowance | the logs that a save waits for, and those of a leader that leaves |
+//! | the log's size, plus the larger of that and the last snapshot's | the next snapshot |
 //! | the base | votes, control entries, the other files, and segments that are made ahead of time |
+//!
+//! The growth of the database is only an estimate, so it gives way to what a save cannot do
+//! without: a checkpoint, and the rest of a fragmented log. It also gives way to the queue of a
+//! leader that leaves because compaction has not helped.
 
 use std::collections::VecDeque;
 
@@ -20,27 +25,43 @@ use crate::types::disk::Space;
 use crate::types::durable::Write;
 use crate::types::payload;
 
-const BASE_SEGMENTS: u64 = 5;
-const ALLOWANCE_SEGMENTS: u64 = 4;
+const BASE_SEGMENTS: i64 = 5;
+const ALLOWANCE_SEGMENTS: i64 = 4;
 /// Compaction cannot make the log shorter than this.
 const LOG_SEGMENTS_MIN: u64 = 4;
-/// A database may have grown by this fraction since its last snapshot.
-const GROWTH_DIVISOR: u64 = 8;
 /// Other replicas may be spending the same free space, so each commits only this fraction of it.
 const SHARES: i64 = 4;
 
-/// Why logs are appended, which decides how far into the reserve they may go.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
-    Ordinary,
-    Save,
-    Drain,
+/// What lets the log be compacted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Compaction {
+    #[default]
+    Never,
+    HostFiles,
+    Snapshots(SnapshotSizes),
+}
+
+/// The snapshots in the data directory, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SnapshotSizes {
+    pub stored: u64,
+    /// What a save or a download has written so far.
+    pub draft: u64,
+    /// The size of the whole download, or 0.
+    pub download: u64,
+}
+
+impl SnapshotSizes {
+    /// The next snapshot is expected to be at least this large.
+    fn next(self) -> i64 {
+        signed(self.stored.max(self.draft).max(self.download))
+    }
 }
 
 /// The space that compaction has to work with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slack {
-    /// What is left until the writers wait. It is negative if the reserve is in use.
+    /// How much the log may grow until the writers wait. It is negative if the reserve is in use.
     pub bytes: i64,
     pub log_bytes: u64,
     pub segment_bytes: u64,
@@ -59,14 +80,16 @@ impl Slack {
 #[derive(Debug, Default)]
 pub struct Budget {
     space: Option<Space>,
-    /// What the next snapshot has yet to write. `None` if the log is never compacted.
-    snapshot_bytes: Option<u64>,
+    compaction: Compaction,
     /// The free space before the current draft began.
     free_before_draft: u64,
-    /// The replicas that have been asked to save, and could not begin yet.
-    waiting_savers: Vec<ProcessId>,
-    /// The part of the allowance that is kept for another attempt.
-    withheld_bytes: u64,
+    /// The replicas that wait for further logs, in order to save or to leave.
+    claimants: Vec<ProcessId>,
+    /// They may use everything that [`Budget::essential_bytes`] allows.
+    is_essential: bool,
+    /// How much of the allowance the current shortage has used, and may use in all.
+    spent_bytes: i64,
+    granted_bytes: i64,
     /// The id and the size of each write with entries that `space` does not reflect yet.
     unwritten: VecDeque<(u64, u64)>,
     unwritten_bytes: u64,
@@ -80,38 +103,55 @@ pub fn is_control(entry: &Entry) -> bool {
 }
 
 fn signed(bytes: u64) -> i64 {
-    bytes.min(1 << 60) as i64
+    bytes.min(1 << 58) as i64
+}
+
+fn usable(space: &Space) -> i64 {
+    signed(space.free_bytes) + signed(space.allocated_bytes)
+}
+
+fn allowance(space: &Space) -> i64 {
+    ALLOWANCE_SEGMENTS * signed(space.segment_bytes)
+}
+
+fn base(space: &Space) -> i64 {
+    BASE_SEGMENTS * signed(space.segment_bytes)
 }
 
 impl Budget {
     pub fn set_space(&mut self, space: Option<Space>) {
+        let log_bytes = |space: Option<Space>| space.map(|it| it.log_bytes);
+        if log_bytes(space) < log_bytes(self.space) {
+            self.renew_allowance();
+        }
         self.space = space;
     }
 
-    /// `sizes` are those of the stored snapshot and of the draft, if the log is compacted.
-    pub fn set_snapshots(&mut self, sizes: Option<(u64, u64)>) {
-        let free_bytes = self.space.map_or(0, |space| space.free_bytes);
-        if sizes.is_none_or(|(_, draft)| draft == 0) {
-            self.free_before_draft = free_bytes;
+    pub fn set_compaction(&mut self, compaction: Compaction) {
+        if !matches!(compaction, Compaction::Snapshots(sizes) if sizes.draft > 0) {
+            self.free_before_draft = self.space.map_or(0, |space| space.free_bytes);
         }
-        // The measurement of the free space lags behind the draft, whose bytes must not count twice.
-        let measured = self.free_before_draft.saturating_sub(free_bytes);
-        let left = |(stored, draft): (u64, u64)| {
-            stored.saturating_add(stored / GROWTH_DIVISOR).saturating_sub(draft.min(measured))
-        };
-        self.snapshot_bytes = sizes.map(left);
+        self.compaction = compaction;
     }
 
-    /// Each attempt to save may use half of what is left of the allowance. Its replica may hang, and
-    /// the next attempt needs further logs too.
-    pub fn set_waiting_savers(&mut self, savers: Vec<ProcessId>) {
-        let is_new = savers.iter().any(|it| !self.waiting_savers.contains(it));
-        if let Some(space) = self.space.as_ref().filter(|_| is_new) {
-            let left = (space.free_bytes + space.allocated_bytes)
-                .saturating_sub(self.reserve_for(space, Purpose::Save) + self.unwritten_bytes);
-            self.withheld_bytes = left.min(ALLOWANCE_SEGMENTS * space.segment_bytes) / 2;
+    /// Each new claimant may use half of what is left of the allowance. It may hang, and the next
+    /// one needs further logs too.
+    pub fn set_claimants(&mut self, claimants: Vec<ProcessId>, is_essential: bool) {
+        let Some(space) = self.space else { return };
+        if self.slack_in(&space) > signed(self.unwritten_bytes) {
+            self.renew_allowance();
         }
-        self.waiting_savers = savers;
+        if claimants.is_empty() {
+            self.granted_bytes = 0;
+        } else if claimants.iter().any(|it| !self.claimants.contains(it)) {
+            self.granted_bytes = self.spent_bytes.midpoint(allowance(&space));
+        }
+        (self.claimants, self.is_essential) = (claimants, is_essential);
+    }
+
+    fn renew_allowance(&mut self) {
+        self.spent_bytes = 0;
+        self.claimants.clear();
     }
 
     pub fn write_issued(&mut self, write: &Write) {
@@ -119,6 +159,8 @@ impl Budget {
             let bytes = write.entries.iter().map(cost).sum::<usize>() as u64;
             self.unwritten.push_back((write.id, bytes));
             self.unwritten_bytes += bytes;
+            let slack = self.slack().map_or(i64::MAX, |it| it.bytes.max(0));
+            self.spent_bytes += (signed(self.unwritten_bytes) - slack).clamp(0, signed(bytes));
         }
     }
 
@@ -140,29 +182,24 @@ impl Budget {
     }
 
     /// The bytes of logs that may be appended now.
-    pub fn writable_bytes(&self, purpose: Purpose) -> u64 {
+    pub fn writable_bytes(&self) -> u64 {
+        self.writable_with(self.granted_bytes)
+    }
+
+    /// The bytes that may be appended now if the estimate of the growth has to give way.
+    pub fn essential_bytes(&self) -> u64 {
         let Some(space) = &self.space else { return u64::MAX };
-        let reserve = match purpose {
-            Purpose::Ordinary if !self.waiting_savers.is_empty() => {
-                self.reserve_for(space, Purpose::Save) + self.withheld_bytes
-            }
-            purpose => self.reserve_for(space, purpose),
-        };
-        self.writable_above(space, reserve)
+        // Space is not kept for a snapshot that cannot fit anyway.
+        let snapshot = if self.fits_snapshot() { self.unwritten_snapshot(space) } else { 0 };
+        self.share(space, usable(space) - base(space) - snapshot)
     }
 
     /// Removes the entries of an append from the first one that does not fit. Those that the leader
     /// sent before it knew of the shortage may use half of the allowance.
     pub fn admit(&mut self, entries: &mut Vec<Entry>) {
         let Some(space) = &self.space else { return };
-        let [ordinary, save] =
-            [Purpose::Ordinary, Purpose::Save].map(|it| self.reserve_for(space, it));
-        let reserve = if self.waiting_savers.is_empty() {
-            save.midpoint(ordinary)
-        } else {
-            save + self.withheld_bytes
-        };
-        let (writable, mut bytes) = (self.writable_above(space, reserve), 0);
+        let writable = self.writable_with(self.granted_bytes.max(allowance(space) / 2));
+        let mut bytes = 0;
         let fits = |entry: &&Entry| {
             let fits = bytes < writable || is_control(entry);
             bytes += if fits { cost(entry) as u64 } else { 0 };
@@ -173,9 +210,8 @@ impl Budget {
     }
 
     pub fn slack(&self) -> Option<Slack> {
-        let Space { free_bytes, allocated_bytes, log_bytes, segment_bytes } = self.space?;
-        let bytes = signed(allocated_bytes) + signed(free_bytes) - signed(self.reserve_bytes());
-        Some(Slack { bytes, log_bytes, segment_bytes })
+        let space @ Space { log_bytes, segment_bytes, .. } = self.space?;
+        Some(Slack { bytes: self.slack_in(&space), log_bytes, segment_bytes })
     }
 
     /// The writers have to wait until space is freed.
@@ -183,24 +219,69 @@ impl Budget {
         self.slack().is_some_and(|slack| slack.bytes <= 0)
     }
 
+    /// Nothing more can be allocated.
+    pub fn is_exhausted(&self) -> bool {
+        self.space.is_some_and(|space| space.free_bytes == 0)
+    }
+
+    /// Whether a snapshot of the known size could still be completed. It may use half of the base.
+    pub fn fits_snapshot(&self) -> bool {
+        self.space
+            .as_ref()
+            .is_none_or(|it| usable(it) - base(it) / 2 >= self.unwritten_snapshot(it))
+    }
+
     /// What ordinary logs leave free.
     pub fn reserve_bytes(&self) -> u64 {
-        self.space.as_ref().map_or(0, |space| self.reserve_for(space, Purpose::Ordinary))
+        let Some(space) = &self.space else { return 0 };
+        let log = signed(space.log_bytes);
+        let for_snapshot = match self.compaction {
+            Compaction::Snapshots(sizes) => log + log.max(sizes.next()),
+            _ => 0,
+        };
+        (for_snapshot + self.margin(space)).max(0).unsigned_abs()
     }
 
-    fn reserve_for(&self, space: &Space, purpose: Purpose) -> u64 {
-        let for_compaction = self.snapshot_bytes.map_or(0, |snapshot| match purpose {
-            Purpose::Ordinary => snapshot.saturating_add(ALLOWANCE_SEGMENTS * space.segment_bytes),
-            Purpose::Save => snapshot,
-            Purpose::Drain => 0,
-        });
-        for_compaction.saturating_add(BASE_SEGMENTS * space.segment_bytes)
+    /// The part of the reserve that does not depend on the log. A draft counts as if it had already
+    /// replaced the stored snapshot.
+    fn margin(&self, space: &Space) -> i64 {
+        match self.compaction {
+            Compaction::Never => base(space),
+            Compaction::HostFiles => base(space) + allowance(space),
+            Compaction::Snapshots(sizes) => {
+                base(space) + allowance(space) + self.unwritten_snapshot(space)
+                    - signed(sizes.stored)
+            }
+        }
     }
 
-    fn writable_above(&self, space: &Space, reserve: u64) -> u64 {
-        let excess = signed(space.free_bytes) - signed(reserve);
-        let bytes = signed(space.allocated_bytes) + excess.min(excess / SHARES)
-            - signed(self.unwritten_bytes + self.received_bytes);
-        bytes.max(0) as u64
+    fn slack_in(&self, space: &Space) -> i64 {
+        let left = usable(space) - self.margin(space);
+        let Compaction::Snapshots(sizes) = self.compaction else { return left };
+        // A byte of the log takes its own space, and adds one or two bytes to the reserve.
+        let log = signed(space.log_bytes);
+        ((left - log - sizes.next()) / 2).min((left - 2 * log) / 3)
+    }
+
+    /// The space that the next snapshot has yet to take, without any growth.
+    fn unwritten_snapshot(&self, space: &Space) -> i64 {
+        let Compaction::Snapshots(sizes) = self.compaction else { return 0 };
+        // The measurement of the free space lags behind the draft, whose bytes must not count twice.
+        let measured = self.free_before_draft.saturating_sub(space.free_bytes);
+        sizes.next() - signed(sizes.draft.min(measured))
+    }
+
+    fn writable_with(&self, granted_bytes: i64) -> u64 {
+        let Some(space) = &self.space else { return u64::MAX };
+        let granted = (granted_bytes - self.spent_bytes - signed(self.received_bytes)).max(0);
+        let granted = if self.is_essential { u64::MAX } else { granted.unsigned_abs() };
+        self.share(space, self.slack_in(space)).max(granted.min(self.essential_bytes()))
+    }
+
+    /// The part of `bytes` that this replica may commit itself to now.
+    fn share(&self, space: &Space, bytes: i64) -> u64 {
+        let own = signed(space.allocated_bytes);
+        let bytes = bytes.min(own + (bytes - own) / SHARES);
+        (bytes - signed(self.unwritten_bytes + self.received_bytes)).max(0).unsigned_abs()
     }
 }

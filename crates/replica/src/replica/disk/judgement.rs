@@ -15,11 +15,14 @@ const SLOW_RATIO: u64 = 5;
 const SLOW_PROBES: u32 = 5;
 /// A shortage that lasts this long is more than the wait for a routine compaction.
 const OVERDUE_MS: u64 = 3_000;
-/// A leader gives way once it has taken no logs for this long, to voters that have for as long.
-/// Replicas that share a disk notice its faults within this time of each other.
+/// A leader gives way once it has taken no logs and expected no compaction for this long, to voters
+/// that have taken logs for as long. Replicas that share a disk notice its faults within this time
+/// of each other.
 const FAILING_MS: u64 = 5_000;
 /// A leader that still serves does not hand over to a voter whose disk had a fault so recently.
 const SHUNNED_MS: u64 = 60_000;
+/// A failed operation counts for this long, which outlasts the wait before a failed save is repeated.
+const FAILURE_MS: u64 = 12_000;
 
 /// What one tick has found.
 pub struct Observation<'a> {
@@ -29,6 +32,8 @@ pub struct Observation<'a> {
     /// How long a write of the Raft log has held this member up.
     pub stalled_ms: u64,
     pub is_short_of_space: bool,
+    /// The snapshot that may end the shortage is under way.
+    pub expects_compaction: bool,
     /// A snapshot is being written, which slows any disk.
     pub is_writing_snapshot: bool,
     /// The other voters that are connected, with their reports if their release sends any.
@@ -42,6 +47,9 @@ pub struct Judgement {
     me: ProcessId,
     probes: Option<Probes>,
     is_damaged: bool,
+    /// The failed operations so far, and how much longer the last one counts.
+    failures: u64,
+    failure_ms: u64,
     /// The probes that have been judged, and the time since the last one.
     probe_count: u64,
     silent_ms: u64,
@@ -49,6 +57,8 @@ pub struct Judgement {
     slow_probes: u32,
     state: DiskState,
     lasted_ms: u64,
+    /// The part of that time since a compaction was last expected.
+    unhelped_ms: u64,
     /// The state that the operator was last told.
     logged: DiskState,
     /// When each disk, including this one, was last slow, hung or short of space.
@@ -62,12 +72,15 @@ impl Judgement {
             me,
             probes: None,
             is_damaged: false,
+            failures: 0,
+            failure_ms: 0,
             probe_count: 0,
             silent_ms: 0,
             recent_us: [None; 2],
             slow_probes: 0,
             state: DiskState::Healthy,
             lasted_ms: 0,
+            unhelped_ms: 0,
             logged: DiskState::Healthy,
             faults: BTreeMap::new(),
             successors: Vec::new(),
@@ -76,20 +89,27 @@ impl Judgement {
 
     pub fn set_readings(&mut self, readings: &DiskReadings) {
         (self.probes, self.is_damaged) = (readings.probes, readings.is_damaged);
+        if std::mem::replace(&mut self.failures, readings.failures) < readings.failures {
+            self.failure_ms = FAILURE_MS;
+        }
     }
 
     /// Returns a message for the log if the state has changed.
     pub fn tick(&mut self, seen: &Observation<'_>) -> Option<(Severity, String)> {
         self.judge_probes(seen);
+        self.failure_ms = self.failure_ms.saturating_sub(seen.elapsed_ms);
         let is_hung = self.silent_ms >= PROBE_INTERVAL_MS + HUNG_MS || seen.stalled_ms >= HUNG_MS;
         let state = match () {
             _ if is_hung => DiskState::Hung,
             _ if seen.is_short_of_space => DiskState::ShortOfSpace,
-            _ if self.is_damaged => DiskState::Damaged,
+            _ if self.is_damaged() => DiskState::Damaged,
             _ if self.slow_probes >= SLOW_PROBES => DiskState::Slow,
             _ => DiskState::Healthy,
         };
         self.lasted_ms = if state == self.state { self.lasted_ms + seen.elapsed_ms } else { 0 };
+        let is_helped = state == DiskState::ShortOfSpace && seen.expects_compaction;
+        self.unhelped_ms =
+            if is_helped { 0 } else { self.lasted_ms.min(self.unhelped_ms + seen.elapsed_ms) };
         self.state = state;
         let peers = seen.voters.iter().filter_map(|&(process, its)| Some((process, its?.state)));
         for (process, state) in peers.chain([(self.me, state)]) {
@@ -126,13 +146,14 @@ impl Judgement {
                 move |it| self.faults.get(it).is_some_and(|&at| seen.now.millis_since(at) < ms);
             seen.voters.iter().filter(move |(process, _)| !has_fault(process))
         };
-        if self.state == DiskState::Slow {
+        // If every commit needs this disk anyway, a transfer gains nothing.
+        if self.state == DiskState::Slow && seen.voters.len() >= seen.quorum {
             let limit_us = self.report().sync_us.unwrap_or(0) / SLOW_RATIO;
             let is_quick = |its: DiskReport| its.sync_us.is_some_and(|us| us <= limit_us);
             let quick = calm_for(SHUNNED_MS).filter(|(_, its)| its.is_some_and(is_quick));
             return quick.map(|&(process, _)| process).collect();
         }
-        let is_failing = !self.state.takes_logs() && self.lasted_ms >= FAILING_MS;
+        let is_failing = !self.state.takes_logs() && self.unhelped_ms >= FAILING_MS;
         if is_failing && calm_for(FAILING_MS).count() >= seen.quorum {
             return calm_for(FAILING_MS).map(|&(process, _)| process).collect();
         }
@@ -153,6 +174,11 @@ impl Judgement {
                  This replica avoids leadership; check the disk of raft.data_dir",
                 self.report().sync_us.unwrap_or(0) / 1_000
             ),
+            DiskState::Damaged if !self.is_damaged => {
+                "the disk has failed an operation, so this replica may not start again; check the \
+                 disk of raft.data_dir, and the permissions of its files"
+                    .into()
+            }
             DiskState::Damaged => "the disk is damaged, so this replica could not start again; \
                                    check the disk of raft.data_dir, and replace the directory"
                 .into(),
@@ -180,7 +206,7 @@ impl Judgement {
 
     /// Unlike the state, this is not hidden by a more urgent fault.
     pub fn is_damaged(&self) -> bool {
-        self.is_damaged
+        self.is_damaged || self.failure_ms > 0
     }
 
     pub fn is_space_overdue(&self) -> bool {

@@ -1,6 +1,6 @@
 use raft::eraftpb::Entry;
 
-use super::{Budget, Judgement, Observation, Purpose};
+use super::{Budget, Compaction, Judgement, Observation, SnapshotSizes};
 use crate::ids::{ProcessId, Time};
 use crate::types::disk::{DiskReadings, DiskReport, DiskState, Probes, Space};
 use crate::types::durable::Write;
@@ -8,11 +8,20 @@ use crate::types::durable::Write;
 const SEGMENT: u64 = 1 << 20;
 const ME: ProcessId = ProcessId(0);
 
-fn budget(free_segments: u64, snapshot_segments: Option<u64>) -> Budget {
+fn space(free_segments: u64, log_segments: u64) -> Option<Space> {
+    let (free_bytes, log_bytes) = (free_segments * SEGMENT, log_segments * SEGMENT);
+    Some(Space { free_bytes, log_bytes, segment_bytes: SEGMENT, allocated_bytes: 0 })
+}
+
+fn snapshots(stored_segments: u64, draft_segments: u64) -> Compaction {
+    let (stored, draft) = (stored_segments * SEGMENT, draft_segments * SEGMENT);
+    Compaction::Snapshots(SnapshotSizes { stored, draft, download: 0 })
+}
+
+fn budget(space: Option<Space>, compaction: Compaction) -> Budget {
     let mut budget = Budget::default();
-    let free_bytes = free_segments * SEGMENT;
-    budget.set_space(Some(Space { free_bytes, segment_bytes: SEGMENT, ..Space::default() }));
-    budget.set_snapshots(snapshot_segments.map(|it| (it * SEGMENT, 0)));
+    budget.set_space(space);
+    budget.set_compaction(compaction);
     budget
 }
 
@@ -21,57 +30,72 @@ fn log() -> Entry {
 }
 
 #[test]
-fn ordinary_logs_leave_space_for_the_next_snapshot_and_for_what_its_save_waits_for() {
-    let may_write = |free| {
-        let budget = budget(free, Some(8));
-        [Purpose::Ordinary, Purpose::Save, Purpose::Drain].map(|it| budget.writable_bytes(it) > 0)
-    };
-    assert_eq!(may_write(19), [true, true, true]);
-    assert_eq!(may_write(18), [false, true, true]);
-    assert_eq!(may_write(14), [false, false, true]);
-    assert_eq!(may_write(5), [false, false, false]);
-    assert!(budget(18, Some(8)).is_short() && !budget(6, None).is_short());
+fn the_reserve_covers_a_database_that_every_log_has_enlarged() {
+    let reserve = |log, compaction| budget(space(99, log), compaction).reserve_bytes() / SEGMENT;
+    assert_eq!([0, 5, 20].map(|log| reserve(log, snapshots(8, 0))), [17, 22, 49]);
+    assert_eq!([Compaction::HostFiles, Compaction::Never].map(|it| reserve(20, it)), [9, 5]);
+    let is_short = |free| budget(space(free, 5), snapshots(8, 0)).is_short();
+    assert_eq!([22, 23].map(is_short), [true, false]);
+}
+
+#[test]
+fn half_of_the_disk_is_left_however_long_a_save_takes() {
+    for stored in [0, 5, 21, 25] {
+        let is_short =
+            |&log: &u64| budget(space(64 - stored - log, log), snapshots(stored, 0)).is_short();
+        let log = (0..).find(is_short).unwrap();
+        assert!(log >= 2 && 64 - stored - log >= 32, "{stored} and {log}");
+    }
+}
+
+#[test]
+fn the_estimate_gives_way_to_what_a_save_needs_but_the_last_size_does_not() {
+    let may_write = |free| budget(space(free, 20), snapshots(8, 0)).essential_bytes() > 0;
+    assert_eq!([14, 13, 11].map(may_write), [true, false, false]);
+    assert_eq!([10, 5].map(may_write), [true, false], "no snapshot would fit");
 }
 
 #[test]
 fn a_draft_takes_the_space_that_was_reserved_for_it() {
-    let mut budget = budget(19, Some(8));
+    let mut budget = budget(space(23, 0), snapshots(8, 0));
     let slack = budget.slack().unwrap().bytes;
-    let sizes = Some((8 * SEGMENT, 6 * SEGMENT));
-    budget.set_snapshots(sizes);
+    budget.set_compaction(snapshots(8, 6));
     assert_eq!(budget.slack().unwrap().bytes, slack, "the measurement does not show the draft yet");
-    let free_bytes = 13 * SEGMENT;
-    budget.set_space(Some(Space { free_bytes, segment_bytes: SEGMENT, ..Space::default() }));
-    budget.set_snapshots(sizes);
+    budget.set_space(space(17, 0));
     assert_eq!(budget.slack().unwrap().bytes, slack);
 }
 
 #[test]
-fn each_attempt_to_save_leaves_half_of_the_allowance_to_the_next() {
-    let mut budget = budget(18, Some(8));
-    budget.set_waiting_savers(vec![ProcessId(1)]);
-    assert!(budget.writable_bytes(Purpose::Ordinary) > 0);
-    let free_bytes = 16 * SEGMENT;
-    budget.set_space(Some(Space { free_bytes, segment_bytes: SEGMENT, ..Space::default() }));
-    budget.set_waiting_savers(vec![ProcessId(1)]);
-    assert_eq!(budget.writable_bytes(Purpose::Ordinary), 0);
-    budget.set_waiting_savers(vec![ProcessId(1), ProcessId(2)]);
-    assert!(budget.writable_bytes(Purpose::Ordinary) > 0);
+fn each_claimant_leaves_half_of_the_allowance_to_the_next() {
+    let (mut budget, mut id) = (budget(space(40, 20), snapshots(8, 0)), 0);
+    let mut logs_for = |budget: &mut Budget, claimants: &[u16]| {
+        budget.set_claimants(claimants.iter().map(|&it| ProcessId(it)).collect(), false);
+        let first = id;
+        while budget.writable_bytes() > 0 {
+            id += 1;
+            budget.write_issued(&Write { id, entries: vec![log()], ..Write::default() });
+            budget.written(id);
+        }
+        id - first
+    };
+    assert_eq!([&[][..], &[1], &[1], &[1, 2]].map(|it| logs_for(&mut budget, it)), [0, 4, 0, 2]);
+    budget.set_space(space(41, 19));
+    assert_eq!(logs_for(&mut budget, &[1, 2]), 4, "a compaction renews it");
 }
 
 #[test]
 fn unwritten_entries_count_until_they_are_on_disk() {
-    let mut budget = budget(9, None);
+    let mut budget = budget(space(9, 0), Compaction::Never);
     budget.write_issued(&Write { id: 7, entries: vec![log(), log()], ..Write::default() });
     budget.written(6);
-    assert_eq!((budget.writable_bytes(Purpose::Ordinary), budget.is_short()), (0, false));
+    assert_eq!((budget.writable_bytes(), budget.is_short()), (0, false));
     budget.written(7);
-    assert_eq!(budget.writable_bytes(Purpose::Ordinary), SEGMENT);
+    assert_eq!(budget.writable_bytes(), SEGMENT);
 }
 
 #[test]
 fn an_append_is_cut_at_the_first_log_that_does_not_fit() {
-    let (mut budget, control) = (budget(9, None), Entry::default());
+    let (mut budget, control) = (budget(space(9, 0), Compaction::Never), Entry::default());
     let mut entries = vec![log(), log(), control.clone(), log(), control.clone()];
     budget.admit(&mut entries);
     assert_eq!(entries.len(), 3);
@@ -86,7 +110,9 @@ struct Bench {
     seconds: u64,
     probes: u64,
     is_short_of_space: bool,
+    expects_compaction: bool,
     is_writing_snapshot: bool,
+    failures: u64,
     peers: [DiskReport; 2],
 }
 
@@ -97,7 +123,9 @@ impl Bench {
             seconds: 0,
             probes: 0,
             is_short_of_space: false,
+            expects_compaction: false,
             is_writing_snapshot: false,
+            failures: 0,
             peers: [DiskReport { state: DiskState::Healthy, sync_us: Some(1_000 * peer_ms) }; 2],
         }
     }
@@ -108,12 +136,17 @@ impl Bench {
             self.seconds += 1;
             self.probes += u64::from(probe_ms.is_some());
             let probes = Probes { count: self.probes, last_us: probe_ms.map(|ms| 1_000 * ms) };
-            self.disk.set_readings(&DiskReadings { probes: Some(probes), ..Default::default() });
+            self.disk.set_readings(&DiskReadings {
+                probes: Some(probes),
+                failures: self.failures,
+                ..Default::default()
+            });
             self.disk.tick(&Observation {
                 now: Time(0).plus_millis(1_000 * self.seconds),
                 elapsed_ms: 1_000,
                 stalled_ms: 0,
                 is_short_of_space: self.is_short_of_space,
+                expects_compaction: self.expects_compaction,
                 is_writing_snapshot: self.is_writing_snapshot,
                 voters: &[(ProcessId(1), Some(self.peers[0])), (ProcessId(2), Some(self.peers[1]))],
                 quorum: 2,
@@ -164,4 +197,21 @@ fn a_full_leader_yields_only_to_a_majority_that_has_had_space_for_a_while() {
     assert_eq!(bench.disk.successors(), []);
     bench.run(1, Some(1));
     assert_eq!(bench.disk.successors().len(), 2);
+}
+
+#[test]
+fn a_full_leader_waits_for_its_compaction_before_it_yields() {
+    let mut bench = Bench { is_short_of_space: true, expects_compaction: true, ..Bench::new(1) };
+    bench.run(60, Some(1));
+    bench.expects_compaction = false;
+    bench.run(4, Some(1));
+    assert_eq!(bench.disk.successors(), []);
+    bench.run(1, Some(1));
+    assert_eq!(bench.disk.successors().len(), 2);
+}
+
+#[test]
+fn a_failed_operation_counts_for_a_while() {
+    let mut bench = Bench { failures: 1, ..Bench::new(1) };
+    assert_eq!([11, 1].map(|it| bench.run(it, Some(1))), [DiskState::Damaged, DiskState::Healthy]);
 }

@@ -118,6 +118,11 @@ impl Outbox {
         self.is_closing_logs = true;
     }
 
+    /// Only some fragments of a log have been proposed.
+    pub fn has_open_log(&self) -> bool {
+        self.active_queues().any(|queue| !queue.begun.is_empty())
+    }
+
     /// A buffer for what is decided. Give it back by [`Outbox::keep_buffer`].
     pub fn buffer(&mut self) -> Vec<Decided> {
         std::mem::take(&mut self.spare)
@@ -233,7 +238,7 @@ impl Outbox {
     /// an open log has to be closed first.
     pub fn take(&mut self, term: Term, bytes: usize) -> Vec<Chunk> {
         self.restart_broken_logs(term);
-        self.is_closing_logs = self.is_closing_logs && self.active_queues().any(|queue| !queue.begun.is_empty());
+        self.is_closing_logs = self.is_closing_logs && self.has_open_log();
         let mut taken = Vec::new();
         let mut left = bytes.max(1);
         let order = self.active.range(self.next..).chain(self.active.range(..self.next));

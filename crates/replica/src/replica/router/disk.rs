@@ -5,12 +5,12 @@ use raft::eraftpb::Message;
 use super::Replica;
 use crate::ids::ProcessId;
 use crate::replica::config::majority_of;
-use crate::replica::disk::{Observation, Purpose};
+use crate::replica::disk::{Compaction, Observation, SnapshotSizes};
 use crate::replica::host::Impediment;
 use crate::replica::message::PeerMessage;
 use crate::replica::output::{Severity, WaitsFor};
+use crate::replica::snapshot::Fit;
 use crate::types::disk::{DiskReadings, DiskReport, DiskState, DiskStatus, SpaceDemand};
-use crate::types::snapshot::SaveProgress;
 
 impl Replica {
     /// Takes the latest measurements. They must reflect every write that was reported as persisted.
@@ -68,23 +68,23 @@ impl Replica {
         let policy = self.policy();
         let (save, fetch) = (policy.saver.advert(), policy.receiver.advert());
         let draft_bytes = save.map(|it| it.bytes).or(fetch.map(|it| it.bytes));
-        let is_waiting = |save: Option<SaveProgress>| save.is_some_and(|it| it.index.is_none());
-        // No further log helps the save of a follower that cannot reach its entry.
-        let savers = policy.sources.reliable().map(|(process, its)| (process, its.saving));
-        let savers = savers.chain([(self.config.me, save)]).filter(|&(_, its)| is_waiting(its));
-        let savers = savers.map(|(process, _)| process).collect();
-        let (stored_bytes, written_bytes) = (policy.catalog.bytes(), draft_bytes.unwrap_or(0));
-        // The host's own files let the log be compacted without a snapshot, so no writer waits for one.
-        let is_temporary = self.compactor.has_host_files();
-        let sizes = if is_temporary { (0, 0) } else { (stored_bytes, written_bytes) };
-        let (is_compacted, expected_bytes) =
-            (self.compactor.is_enabled(policy), policy.catalog.expected_bytes());
-        self.budget.set_snapshots(is_compacted.then_some(sizes));
-        self.budget.set_waiting_savers(savers);
-        if is_temporary {
-            self.leave_space_for_snapshot(expected_bytes, stored_bytes + written_bytes);
+        let sizes = SnapshotSizes {
+            stored: policy.catalog.file_bytes(),
+            draft: draft_bytes.unwrap_or(0),
+            download: fetch.map_or(0, |it| it.total_bytes),
+        };
+        let compaction = match () {
+            _ if !self.compactor.is_enabled(policy) => Compaction::Never,
+            // Those let the log be compacted without a snapshot, so no writer waits for one.
+            _ if self.compactor.has_host_files() => Compaction::HostFiles,
+            _ => Compaction::Snapshots(sizes),
+        };
+        self.budget.set_compaction(compaction);
+        self.grant_allowance();
+        if self.compactor.has_host_files() {
+            self.leave_space_for_snapshot(sizes.stored + sizes.draft);
         } else {
-            self.snapshots.set_lacks_space(false);
+            self.snapshots.set_fit(Fit::Yes);
             self.compactor.set_slack(self.budget.slack());
         }
         let before = self.judgement.state();
@@ -93,6 +93,7 @@ impl Replica {
             elapsed_ms,
             stalled_ms: self.disk.stalled_ms().unwrap_or(0),
             is_short_of_space: self.budget.is_short(),
+            expects_compaction: self.budget.is_short() && self.expects_compaction(),
             is_writing_snapshot: draft_bytes.is_some(),
             voters: &Vec::from_iter(self.voter_disks()),
             quorum: majority_of(self.config.voters.len()),
@@ -108,15 +109,52 @@ impl Replica {
         self.abandon_full_disk();
     }
 
+    /// Tells the budget who waits for further logs.
+    fn grant_allowance(&mut self) {
+        let (policy, head) = (self.policy(), self.dispatcher.head());
+        // No further log helps a save that cannot reach its entry, or waits for its own backlog. A
+        // replica that the others have outrun needs its space for its own save.
+        let is_outrun = policy.sources.newest() > Some(head.applied());
+        let peers =
+            policy.sources.reliable().filter(|(_, its)| its.backlog_after.is_none() && !is_outrun);
+        let own = policy.saver.advert().filter(|_| !self.dispatcher.backlog().is_active());
+        let saves =
+            peers.map(|(process, its)| (process, its.saving)).chain([(self.config.me, own)]);
+        let waiting = saves.filter(|(_, its)| its.is_some_and(|it| it.index.is_none()));
+        let mut claimants = Vec::from_iter(waiting.map(|(process, _)| process));
+        let awaits_end_of_log = match self.leads() {
+            true => self.outbox.has_open_log(),
+            // A follower that is catching up would pass every point at which it could save.
+            false => !head.is_between_logs() && policy.saver.pending() <= Some(head.applied()),
+        };
+        let is_leaving = self.leads()
+            && (self.transfer.is_active()
+                || self.incarnation.is_shutting_down
+                || self.snapshots.successor().is_some());
+        let is_essential = !claimants.is_empty() && awaits_end_of_log
+            || is_leaving && self.impediments().has(Impediment::FailingDisk);
+        claimants.extend(is_leaving.then_some(self.config.me));
+        self.budget.set_claimants(claimants, is_essential);
+    }
+
     /// Compaction leaves space for a temporary snapshot. If none could fit, the log is all the more
     /// needed, because only that can bring a follower up to date.
-    fn leave_space_for_snapshot(&mut self, bytes: u64, stored_bytes: u64) {
-        let slack = self.budget.slack();
-        let left = slack.and_then(|it| it.beside_snapshot(bytes, stored_bytes));
-        let lacks_space = slack.is_some() && left.is_none() && self.host.has_snapshots();
-        self.compactor.set_slack(left.or(slack));
-        self.snapshots.set_lacks_space(lacks_space);
-        if lacks_space {
+    fn leave_space_for_snapshot(&mut self, stored_bytes: u64) {
+        let (slack, size) = (self.budget.slack(), self.policy().catalog.size());
+        let (bytes, grown_bytes) =
+            (size.bytes(), size.grown_bytes(self.dispatcher.head().applied()));
+        let fits = |bytes| slack.is_none_or(|it| it.beside_snapshot(bytes, stored_bytes).is_some());
+        let fit = match () {
+            _ if !self.host.has_snapshots() || fits(grown_bytes) => Fit::Yes,
+            _ if !fits(bytes) => Fit::No,
+            // A save would hold up the whole shard.
+            _ if self.leads() => Fit::Yes,
+            _ => Fit::Unknown,
+        };
+        self.compactor
+            .set_slack(slack.and_then(|it| it.beside_snapshot(bytes, stored_bytes)).or(slack));
+        self.snapshots.set_fit(fit);
+        if fit == Fit::No {
             let text = format!(
                 "a snapshot of {bytes} bytes would not fit in raft.data_dir, so this replica can \
                  neither be backed up nor rebuild another; add space"
@@ -129,7 +167,7 @@ impl Replica {
     fn abandon_full_disk(&mut self) {
         let is_stranded = self.leads()
             && self.impediments().has(Impediment::FailingDisk)
-            && self.budget.writable_bytes(Purpose::Drain) == 0
+            && self.budget.essential_bytes() == 0
             && self.outbox.is_settled()
             && !self.outbox.is_queue_empty();
         if is_stranded {
@@ -141,18 +179,21 @@ impl Replica {
         }
     }
 
+    /// The snapshot that the next compaction needs is being saved or fetched, and can fit.
+    fn expects_compaction(&self) -> bool {
+        let policy = self.policy();
+        let saver = &policy.saver;
+        let is_saving = saver.has_begun()
+            && !(saver.is_stalled(self.now()) || saver.is_stalled_in_callbacks(self.now()));
+        (is_saving || policy.receiver.is_receiving() || policy.sources.saves().next().is_some())
+            && self.compactor.need(policy, self.entries_after()).is_some()
+            && self.budget.fits_snapshot()
+    }
+
     pub(super) fn send_disk_report(&mut self, to: ProcessId) {
         if self.config.durable && self.peers.get(to).is_some_and(|it| it.reads_disk_reports) {
             self.send(to, PeerMessage::Disk(self.judgement.report()));
         }
-    }
-
-    /// The bytes of logs that this leader may propose.
-    pub(super) fn proposable_bytes(&self) -> u64 {
-        let is_leaving = self.transfer.is_active()
-            || self.incarnation.is_shutting_down
-            || self.snapshots.successor().is_some();
-        self.budget.writable_bytes(if is_leaving { Purpose::Drain } else { Purpose::Ordinary })
     }
 
     /// Removes the entries that do not fit. The leader sends them again.

@@ -7,7 +7,6 @@ use crate::ids::{
     Files, Levels, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time,
 };
 use crate::replica::bootstrap::{self, Bootstrap};
-use crate::replica::disk::Purpose;
 use crate::replica::host::RaftView;
 use crate::replica::message::{PeerMessage, Report};
 use crate::replica::milestone::Milestone;
@@ -153,7 +152,7 @@ impl Replica {
             droppable: self.retention.droppable(),
             is_unfit_to_lead: self.impediments().refuses_transfer(),
             refuses_appends: self.refuses_appends(),
-            writable_bytes: Some(self.budget.writable_bytes(Purpose::Ordinary)),
+            writable_bytes: Some(self.budget.writable_bytes()),
             health: self.health(),
             accepts_logs: self.leads() && self.leader_accepts_logs(),
             is_drained: self.drain.is_drained(),

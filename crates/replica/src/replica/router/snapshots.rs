@@ -6,7 +6,6 @@ use super::Replica;
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot};
 use crate::replica::config::majority_of;
 use crate::replica::control::Control;
-use crate::replica::disk::Purpose;
 use crate::replica::host::Host;
 use crate::replica::levels::Use;
 use crate::replica::log_start::LogStart;
@@ -600,7 +599,11 @@ impl Replica {
         else {
             return;
         };
-        let allowance = (allowance as u64).min(self.budget.writable_bytes(Purpose::Save)) as usize;
+        // Below that level, a checkpoint begins a segment, and the replica would stop without one.
+        if self.budget.is_exhausted() && !self.has_level(Level::LIGHT_CHECKPOINTS) {
+            return;
+        }
+        let allowance = (allowance as u64).min(self.budget.essential_bytes()) as usize;
         if let (Some(start), Some(node)) = (self.log_start(), self.phase.node_mut()) {
             let write = self.compactor.checkpoint(node, start, allowance);
             self.out.writes.extend(write.inspect(|it| self.budget.write_issued(it)));

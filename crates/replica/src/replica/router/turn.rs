@@ -5,7 +5,6 @@ use raft::eraftpb::{Entry, EntryType, Message};
 
 use super::Replica;
 use crate::ids::{LogIndex, MemberId, Term};
-use crate::replica::disk::Purpose;
 use crate::replica::host::Impediment;
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::dispatcher::{Content, Pass};
@@ -160,7 +159,7 @@ impl Replica {
         let has_space = !memory.is_full() || may_use_reserve() && memory.has_reserve();
         node.is_leader()
             && has_space
-            && self.proposable_bytes() > proposed_bytes as u64
+            && self.budget.writable_bytes() > proposed_bytes as u64
             && leading.pacing.allows(node.last_index(), |learner| node.matched(learner))
             && self.host.is_announced()
             && !self.transfer.has_called()
@@ -171,7 +170,7 @@ impl Replica {
     fn propose_queued(&mut self) {
         let mut proposed_bytes = 0;
         while self.may_propose(proposed_bytes) && self.outbox.has_proposals() {
-            let writable = self.proposable_bytes() - proposed_bytes as u64;
+            let writable = self.budget.writable_bytes() - proposed_bytes as u64;
             let bytes = writable.min(self.config.limits.proposal_bytes() as u64) as usize;
             let Some(node) = self.phase.node_mut() else { return };
             let term = node.term();
@@ -307,8 +306,7 @@ impl Replica {
 
     /// Until the next tick, acknowledgements would keep opening the leader's window.
     fn end_credit_if_full(&mut self) {
-        let is_full =
-            || self.refuses_appends() || self.budget.writable_bytes(Purpose::Ordinary) == 0;
+        let is_full = || self.refuses_appends() || self.budget.writable_bytes() == 0;
         if self.reporter.has_granted_credit() && is_full() {
             self.evict_entries();
             self.send_reports();

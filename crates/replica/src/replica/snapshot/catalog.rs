@@ -8,9 +8,12 @@ use crate::types::snapshot::{
 };
 
 use super::context::{Action, Actions, View};
+use super::expected_size::ExpectedSize;
 
 /// Damage should be found before the snapshot is needed.
 pub const SCRUB_INTERVAL_MS: u64 = 600_000;
+/// Missing files are cheap to find, and the replica could not start again without them.
+const INSPECTION_INTERVAL_MS: u64 = 2_000;
 const VERIFY_RETRY_MS: u64 = 1_000;
 
 /// A snapshot that was intact when it was last read or written.
@@ -37,14 +40,16 @@ pub struct Catalog {
     stored: Option<Stored>,
     verification: Verification,
     verified_at: Time,
+    inspected_at: Time,
+    /// The size of the snapshot's files. They take space while they are unverified or damaged too.
+    file_bytes: u64,
     /// The last time that the snapshot was stored, sent or loaded.
     used_at: Time,
     damaged: u64,
     /// That of the last applied entry. It decides whether the stored snapshot may be used.
     epoch: Epoch,
     has_ever_stored: bool,
-    /// The size of the last snapshot, or what the host has said since. 0 if it is unknown.
-    expected_bytes: u64,
+    size: ExpectedSize,
     /// The snapshot whose adoption is being prepared, if it is also valid without that.
     nominee: Option<SnapshotId>,
 }
@@ -52,6 +57,7 @@ pub struct Catalog {
 impl Catalog {
     /// The data directory names a snapshot. It is not used before it has been verified.
     pub fn found(&mut self, state: &KeptState, lineage: &Lineage) {
+        self.file_bytes = state.bytes;
         if !state.partitions.is_empty() && lineage.includes(state.lineage, state.last_needed()) {
             self.verification = Verification::DueAt(Time(0));
         }
@@ -125,12 +131,16 @@ impl Catalog {
         self.stored.as_ref().map_or(0, |stored| stored.manifest.bytes())
     }
 
-    pub fn expected_bytes(&self) -> u64 {
-        self.expected_bytes
+    pub fn file_bytes(&self) -> u64 {
+        self.file_bytes
     }
 
-    pub fn set_expected_bytes(&mut self, bytes: u64) {
-        self.expected_bytes = bytes;
+    pub fn size(&self) -> &ExpectedSize {
+        &self.size
+    }
+
+    pub fn size_mut(&mut self) -> &mut ExpectedSize {
+        &mut self.size
     }
 
     /// The snapshot and all later entries are available here.
@@ -175,6 +185,17 @@ impl Catalog {
             self.verification = Verification::Running(job);
             out.store(StoreTask::Verify(job));
         }
+        let is_due =
+            view.ms_since(self.inspected_at.max(self.verified_at)) >= INSPECTION_INTERVAL_MS;
+        if is_due
+            && view.is_durable
+            && self.stored.is_some()
+            && self.verification == Verification::None
+        {
+            self.inspected_at = view.now;
+            let job = out.new_job();
+            out.store(StoreTask::Inspect(job));
+        }
     }
 
     pub fn owns(&self, job: Job) -> bool {
@@ -194,7 +215,8 @@ impl Catalog {
     }
 
     pub fn replace(&mut self, manifest: Manifest, source: ProcessId, view: &View) {
-        self.expected_bytes = manifest.bytes();
+        self.file_bytes = manifest.bytes();
+        self.size.measured(manifest.bytes());
         self.stored = Some(Stored { id: manifest.id(), manifest, source, since: view.now });
         (self.verification, self.has_ever_stored) = (Verification::None, true);
         (self.verified_at, self.used_at) = (view.now, view.now);
@@ -211,7 +233,7 @@ impl Catalog {
     }
 
     pub fn discard(&mut self, out: &mut Actions) {
-        (self.stored, self.verification) = (None, Verification::None);
+        (self.stored, self.verification, self.file_bytes) = (None, Verification::None, 0);
         out.store(StoreTask::Discard);
     }
 

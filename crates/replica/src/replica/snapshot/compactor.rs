@@ -198,7 +198,9 @@ impl Compactor {
     /// Shortens a distance to what the disk has space for. The log is removed in whole segments.
     fn fitted(&self, distance_bytes: u64) -> u64 {
         let Some(slack) = self.slack else { return distance_bytes };
-        let capacity = slack.log_bytes.saturating_add_signed(slack.bytes);
+        // Once the writers wait, the log grows no further, and has to go as it is.
+        let capacity =
+            if slack.bytes > 0 { slack.log_bytes + slack.bytes.unsigned_abs() } else { 0 };
         distance_bytes.min((capacity / DISTANCES_PER_DISK).max(slack.segment_bytes))
     }
 

@@ -6,7 +6,7 @@
 //!
 //! - `coordinator/`: routes events between the components. Read this first
 //! - `policy/`: the decisions that depend on several components
-//! - `catalog.rs`: the stored snapshot and its verification
+//! - `catalog.rs`: the stored snapshot and its verification. `expected_size.rs` estimates the next
 //! - `sources.rs`: what the peers have advertised
 //! - `scheduler.rs`, `saver.rs`: which replica saves, and the save itself
 //! - `transfer/`: sending and fetching, including with peers of an earlier release
@@ -52,6 +52,7 @@ mod compactor;
 mod context;
 mod coordinator;
 mod doubt;
+mod expected_size;
 mod host_files;
 mod laggards;
 mod loader;
@@ -75,6 +76,7 @@ pub(super) use candidate::EarlierReleases;
 pub(super) use compactor::Compactor;
 pub(super) use context::{Action, CheckView, ReplayView, View};
 pub(super) use coordinator::Snapshots;
+pub(super) use expected_size::Fit;
 pub(super) use laggards::Laggard;
 pub(super) use policy::Policy;
 pub(super) use restart::Restart;

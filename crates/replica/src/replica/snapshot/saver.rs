@@ -14,6 +14,7 @@ use crate::types::snapshot::{
 };
 
 use super::context::{Action, Actions, View};
+use super::expected_size::Fit;
 use super::scheduler::{STALLED_SAVE_MS, STALLS_BEFORE_FALLBACK};
 
 /// The time to reach the requested entry and the end of the open logs, besides the pause.
@@ -87,7 +88,7 @@ pub struct Saver {
     last_progress: Time,
     backoff: Backoff,
     retry_at: Time,
-    lacks_space: bool,
+    fit: Fit,
     /// The reason of the last failure, until it is taken.
     failure: Option<String>,
     /// The index of the last scan that was cancelled or has failed.
@@ -117,18 +118,20 @@ impl Saver {
         &self.backoff
     }
 
-    pub fn set_lacks_space(&mut self, lacks_space: bool) {
-        self.lacks_space = lacks_space;
+    pub fn set_fit(&mut self, fit: Fit) {
+        self.fit = fit;
     }
 
     /// The last save that came to an end has failed, or the next is not expected to fit.
     pub fn has_failed(&self) -> bool {
-        self.backoff.failures() > 0 || self.lacks_space
+        self.backoff.failures() > 0 || self.fit == Fit::No
     }
 
-    /// The failed save should be repeated now, even if nobody needs it.
+    /// A save should be tried now, even if nobody needs it: the last has failed, or the next may not fit.
     pub fn is_retry_due(&self, now: Time) -> bool {
-        self.has_failed() && !self.lacks_space && now >= self.retry_at
+        (self.has_failed() || self.fit == Fit::Unknown)
+            && self.fit != Fit::No
+            && now >= self.retry_at
     }
 
     /// The host's own threads have shown no progress for longer than a save should. Callbacks that
@@ -400,6 +403,7 @@ impl Saver {
         self.last_duration_ms = (took_ms - delay_ms).max(1);
         (self.completed, self.last_delay_ms) = (self.completed + 1, delay_ms);
         self.backoff.reset();
+        self.postpone_retry(took_ms, view);
         out.info(format!("saved a snapshot at entry {index}: {bytes} bytes in {took_ms} ms"));
     }
 
@@ -426,11 +430,15 @@ impl Saver {
         let Some(save) = &self.save else { return };
         let is_host_occupied = self.running().is_some() || save.basis == Basis::Paused;
         let took_ms = if is_host_occupied { view.ms_since(save.since) } else { 0 };
-        self.retry_at = view.now.plus_millis(RETRY_MS_MIN.max(RETRY_RATIO * took_ms));
+        self.postpone_retry(took_ms, view);
         self.cancel(reason, out);
         self.failed += 1;
         let delay_ms = self.backoff.fail(view.now, cost);
         out.warn("save", format!("snapshot save failed: {reason}; retrying in {delay_ms} ms"));
+    }
+
+    fn postpone_retry(&mut self, took_ms: u64, view: &View) {
+        self.retry_at = view.now.plus_millis(RETRY_MS_MIN.max(RETRY_RATIO * took_ms));
     }
 
     pub fn take_failure(&mut self) -> Option<String> {

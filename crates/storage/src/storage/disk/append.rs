@@ -144,11 +144,11 @@ impl DiskLog {
             log::warn!("durable log: cannot restrict the permissions of {path}, so other users may have access: {error}");
         }
         let opening = meta.incarnation;
+        let fitting_bytes = growth::fitting_bytes(options.segment_bytes, directory.free_bytes().unwrap_or(u64::MAX));
         let workshop = Workshop {
             directory: directory.clone(),
             spares: spares.clone(),
-            segment_bytes: options.segment_bytes,
-            spare_bytes: growth::first_bytes(options.segment_bytes),
+            spare_bytes: growth::first_bytes(fitting_bytes),
             incarnation: opening,
         };
         let mut found = match found {
@@ -166,7 +166,7 @@ impl DiskLog {
         let (snapshots, state) = SnapshotStore::recover(shared.directory.clone(), spares.clone(), found.is_compacted())?;
         let recovered = recovered(&found, Reader { shared: shared.clone(), room_left: spares.room_left().clone() }, state, tail)?;
         let length = |number| recovery::length(&shared.directory, &[number]);
-        let lengths = SegmentLengths::recover(options.segment_bytes, (found.first_segment, found.segment.number), length)?;
+        let lengths = SegmentLengths::recover((options.segment_bytes, fitting_bytes), (found.first_segment, found.segment.number), length)?;
         let workshop = Workshop { spare_bytes: lengths.of(found.segment.number + 1), ..workshop };
         let preparer = Preparer::start(workshop, options.prepare, found.segment.number + 1)?;
         let mut upkeep = Upkeep::start(&shared.directory, spares.clone(), options.prepare)?;
@@ -407,8 +407,10 @@ impl DiskLog {
     }
 
     fn publish_size(&self) {
-        let full_bytes = self.lengths.total(self.first_segment, self.segment.number);
-        self.preparer.room_left().set_log_bytes(full_bytes + self.offset, self.room_bytes());
+        let bytes_from = |segment| self.lengths.total(segment, self.segment.number) + self.offset;
+        let first = self.shared.index.read().span(self.first_index);
+        let entry_bytes = first.map_or(0, |span| bytes_from(span.at.segment).saturating_sub(span.at.offset.into()));
+        self.preparer.room_left().set_log_bytes(bytes_from(self.first_segment), entry_bytes, self.room_bytes());
     }
 
     /// The log begins with the checkpoint at this index from now on. One that is not there any more changes nothing: the next
@@ -614,7 +616,7 @@ impl DiskLog {
         self.look_at_sealed(true)?;
         let end = self.offset + encoder.bytes();
         self.lengths.forget_before(self.first_segment);
-        let spare_bytes = self.lengths.roll(self.segment.number, end);
+        let spare_bytes = self.lengths.roll(self.segment.number, end, self.preparer.room_left().segment_bytes());
         let next = self.preparer.take(self.segment.number + 1)?;
         encoder.record(self.next_place(end), &Body::mark(Kind::Rolled));
         self.flush(encoder)?;

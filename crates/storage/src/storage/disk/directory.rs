@@ -11,34 +11,44 @@ pub(super) mod ownership;
 pub(super) mod presence;
 pub(super) mod pinned;
 pub(super) mod read_only;
+mod watched;
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 use std::sync::Arc;
 
 use super::error::DiskError;
 use super::files::{FileSystem, LogFile, OpenDirectory, OpenMode};
 use crate::storage::lease::Lease;
 use pinned::PinnedDirectory;
+use watched::Watched;
 
 /// An open directory, and its path for messages.
 #[derive(Clone)]
 pub(in crate::storage) struct Directory {
     pub path: PathBuf,
     handle: Arc<dyn OpenDirectory>,
+    failures: Arc<AtomicU64>,
 }
 
 impl Directory {
     pub fn open(files: &dyn FileSystem, path: &Path) -> Result<Self, DiskError> {
         let handle = files.open_directory(path).map_err(|e| DiskError::io("open", path, e))?;
-        Ok(Self { path: path.to_path_buf(), handle: handle.into() })
+        let failures = Arc::<AtomicU64>::default();
+        Ok(Self { path: path.to_path_buf(), handle: Arc::new(Watched::new(handle, failures.clone())), failures })
+    }
+
+    /// Counts the operations on it and its files that the disk has failed.
+    pub(super) fn failures(&self) -> Arc<AtomicU64> {
+        self.failures.clone()
     }
 
     /// A read-only view of the files that it has now, and the means to release them.
     pub(super) fn pinned(&self, lease: Option<&Lease>) -> Result<(Self, Arc<PinnedDirectory>), DiskError> {
         let files = PinnedDirectory::new(&*self.handle, lease).map_err(|e| DiskError::io("open the files in", &self.path, e))?;
         let files = Arc::new(files);
-        Ok((Self { path: self.path.clone(), handle: files.clone() }, files))
+        Ok((Self { handle: files.clone(), ..self.clone() }, files))
     }
 
     /// For messages.

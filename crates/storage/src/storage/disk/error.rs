@@ -170,16 +170,11 @@ impl DiskError {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 
-    /// Whether the medium has failed, as opposed to a limit or a permission.
-    pub(super) fn is_failure_of_disk(&self) -> bool {
-        matches!(self, Self::Io { source, .. } if matches!(Errno::from_io_error(source), Some(Errno::IO | Errno::ROFS | Errno::UCLEAN | Errno::BADMSG)))
-    }
-
     /// The number of the segment that this error of a read shows to be damaged or missing.
     pub(super) fn damaged_segment(&self) -> Option<u32> {
         let path = match self {
             Self::Corrupt { path, .. } => path,
-            Self::Io { path, .. } if self.is_failure_of_disk() || self.is_not_found() => path,
+            Self::Io { path, source, .. } if is_failure_of_disk(source) || self.is_not_found() => path,
             _ => return None,
         };
         super::segment::parse_name(path.file_name()?.to_str()?)
@@ -350,6 +345,11 @@ impl std::error::Error for DiskError {
             _ => None,
         }
     }
+}
+
+/// Whether the medium has failed, as opposed to a limit or a permission.
+pub(super) fn is_failure_of_disk(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::ROFS | Errno::UCLEAN | Errno::BADMSG))
 }
 
 impl From<DiskError> for io::Error {

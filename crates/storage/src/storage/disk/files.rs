@@ -19,10 +19,8 @@ use rustix::buffer::spare_capacity;
 use rustix::fs::{Advice, AtFlags, Dir, FallocateFlags, FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 use rustix::process::{getrlimit, Resource};
-use rustix::thread::{capabilities, CapabilitySet};
 
 use super::directory::{holder, ownership};
-use super::room;
 use crate::storage::lease;
 use crate::sys::descriptors;
 
@@ -264,10 +262,8 @@ impl OpenDirectory for RealDirectory {
 
     fn free_bytes(&self) -> io::Result<u64> {
         let system = rustix::fs::fstatvfs(&self.directory)?;
-        let blocks = [system.f_blocks, system.f_bfree, system.f_bavail];
-        // In a container, root has no such privilege.
-        let is_privileged = capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::SYS_RESOURCE));
-        let free = room::free_bytes(blocks, system.f_frsize, is_privileged);
+        // Not even root can count on the blocks that are kept for it: btrfs, user namespaces and quotas withhold them.
+        let free = (system.f_blocks > 0).then(|| system.f_bavail.saturating_mul(system.f_frsize));
         free.ok_or_else(|| io::ErrorKind::Unsupported.into())
     }
 

@@ -60,8 +60,6 @@ mod upkeep;
 mod workshop;
 mod write_rate;
 
-use std::path::Path;
-
 use crate::ids::{GroupId, PartitionId, ProcessId};
 
 pub use append::DiskLog;
@@ -79,26 +77,6 @@ pub use directory::presence::Presence;
 pub fn segment_bytes(log_disk_bytes: u64) -> u64 {
     const MIB: u64 = 1 << 20;
     (log_disk_bytes / 8 / MIB).clamp(1, 64) * MIB
-}
-
-/// The same for the data directory at `path`, which need not exist. A small disk gets shorter segments, because the
-/// reserves are measured in them.
-pub fn segment_bytes_in(path: &Path, log_disk_bytes: u64) -> u64 {
-    const SEGMENTS_PER_DISK: u64 = 64;
-    let free = path.ancestors().chain([Path::new(".")]).find_map(crate::storage::snapshot::free_bytes);
-    let usable = free.map_or(u64::MAX, |free| free.saturating_add(directory_bytes(path, 2)));
-    // A power of two, so that it rarely changes between two starts.
-    let fitting = 1 << (usable / SEGMENTS_PER_DISK).max(1 << 20).ilog2();
-    segment_bytes(log_disk_bytes).min(fitting)
-}
-
-/// The size of the files up to `depth` levels below `path`.
-fn directory_bytes(path: &Path, depth: u32) -> u64 {
-    let size = |entry: std::fs::DirEntry| match entry.metadata() {
-        Ok(found) if found.is_dir() && depth > 1 => directory_bytes(&entry.path(), depth - 1),
-        found => found.map_or(0, |it| it.len()),
-    };
-    path.read_dir().into_iter().flatten().flatten().map(size).sum()
 }
 
 /// What an acknowledged write has survived.
@@ -132,7 +110,7 @@ pub struct MovedFrom {
 /// How a log directory is opened.
 #[derive(Clone, Debug)]
 pub struct DiskOptions {
-    /// Length of a segment file in bytes: 8 KiB to 1 GiB. The first segments are shorter (`growth.rs`).
+    /// Length of a segment file in bytes: 8 KiB to 1 GiB. The first segments, and those on a small disk, are shorter (`growth.rs`).
     pub segment_bytes: u64,
     /// What an acknowledged write has survived.
     pub durability: Durability,

@@ -75,6 +75,7 @@ impl Preparer {
                 number: next,
                 ready: None,
                 has_warned: false,
+                is_full: false,
                 is_filling: is_filling.clone(),
                 room: Room::default(),
                 room_left: room_left.clone(),
@@ -181,6 +182,9 @@ struct Worker {
     number: u32,
     ready: Option<EmptySegment>,
     has_warned: bool,
+    /// There was no space for it, whatever the file system reports. A quota can cause that, or a
+    /// lack of inodes.
+    is_full: bool,
     is_filling: Arc<AtomicBool>,
     room: Room,
     room_left: Arc<RoomLeft>,
@@ -191,6 +195,9 @@ impl Worker {
     fn run(mut self, requests: &Receiver<Request>) {
         loop {
             if self.room_looked_at.elapsed() >= self.interval() {
+                if self.is_full {
+                    self.advance();
+                }
                 self.look_at_room();
             }
             let timeout = self.interval().saturating_sub(self.room_looked_at.elapsed());
@@ -227,6 +234,7 @@ impl Worker {
             }
             Request::Take(reply) => {
                 self.room_left.set_prepared_bytes(0);
+                self.is_full = false;
                 let ready = self.ready.take().filter(|it| it.is_in(&self.workshop.directory));
                 let made = ready.map_or_else(|| self.workshop.make(self.number), Ok);
                 let _ = reply.send(made.map(EmptySegment::into_segment));
@@ -248,6 +256,7 @@ impl Worker {
             Some(ready) => ready.fill().map(drop),
             None => self.workshop.make(self.number).map(|made| self.ready = Some(made)),
         };
+        self.is_full = self.ready.is_none() && matches!(result, Err(DiskError::Full { .. }));
         if let (Err(error), false) = (result, self.has_warned) {
             self.has_warned = true;
             log::warn!(
@@ -259,13 +268,16 @@ impl Worker {
 
     /// Publishes the free space and warns if it is low, unless the file system does not report it.
     fn look_at_room(&mut self) {
-        let Workshop { directory, spares, segment_bytes, .. } = &self.workshop;
+        let Workshop { directory, spares, .. } = &self.workshop;
         self.room_looked_at = Instant::now();
         spares.keep_reserve();
-        let Some(free_bytes) = directory
-            .free_up(self.room_left.lease_limit())
-            .map(|free| free.saturating_add(spares.bytes()))
-        else {
+        let Some(free_bytes) = directory.free_up(self.room_left.lease_limit()).map(|free| {
+            if self.is_full {
+                0
+            } else {
+                free.saturating_add(spares.bytes())
+            }
+        }) else {
             return;
         };
         self.room_left.set_free_bytes(free_bytes);
@@ -273,8 +285,10 @@ impl Worker {
             .set_prepared_bytes(self.ready.as_ref().map_or(0, |_| self.workshop.spare_bytes));
         let seconds_left = self.room_left.seconds();
         self.room.is_cut = self.room_left.is_cut();
-        let (line, path) =
-            (self.room.look(free_bytes, *segment_bytes, seconds_left), directory.path.display());
+        let (line, path) = (
+            self.room.look(free_bytes, self.room_left.segment_bytes(), seconds_left),
+            directory.path.display(),
+        );
         if let Some(line) = &line {
             log::warn!("durable log: {path}: {line}");
         }

@@ -2,11 +2,13 @@
 //! compacted fills the disk some day, so the operator is warned while there is time to act.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use super::error::DiskError;
+use super::growth;
 use super::write_rate::WriteRate;
 use crate::types::disk::{DiskReadings, Probes, Space, SpaceDemand};
 
@@ -20,9 +22,10 @@ const UNKNOWN: u64 = u64::MAX;
 
 /// The measurements of a log's disk. Any thread may read them.
 pub struct RoomLeft {
-    segment_bytes: u64,
+    full_segment_bytes: u64,
     bytes: AtomicU64,
     log_bytes: AtomicU64,
+    entry_bytes: AtomicU64,
     /// What the current segment still takes, and the length of the next one if it is ready.
     open_bytes: AtomicU64,
     prepared_bytes: AtomicU64,
@@ -34,18 +37,20 @@ pub struct RoomLeft {
     unwritten_bytes: AtomicU64,
     probes: AtomicU64,
     probe_us: AtomicU64,
-    has_failed_probe: AtomicBool,
+    /// See [`DiskReadings::failures`].
+    failures: Arc<AtomicU64>,
     first_segment: AtomicU32,
     /// The last segment in which damage was found, or 0.
     damaged_segment: AtomicU32,
 }
 
 impl RoomLeft {
-    pub(super) fn new(segment_bytes: u64) -> Self {
+    pub(super) fn new(segment_bytes: u64, failures: Arc<AtomicU64>) -> Self {
         Self {
-            segment_bytes,
+            full_segment_bytes: segment_bytes,
             bytes: UNKNOWN.into(),
             log_bytes: 0.into(),
+            entry_bytes: 0.into(),
             open_bytes: 0.into(),
             prepared_bytes: 0.into(),
             rate: Mutex::new(WriteRate::new(segment_bytes)),
@@ -55,7 +60,7 @@ impl RoomLeft {
             unwritten_bytes: 0.into(),
             probes: 0.into(),
             probe_us: UNKNOWN.into(),
-            has_failed_probe: false.into(),
+            failures,
             first_segment: 1.into(),
             damaged_segment: 0.into(),
         }
@@ -64,14 +69,20 @@ impl RoomLeft {
     /// Everything that the replica judges its disk by. `syncs`: commits wait for the disk.
     pub fn readings(&self, syncs: bool) -> DiskReadings {
         let allocated_bytes = self.open_bytes.load(Ordering::Relaxed) + self.prepared_bytes.load(Ordering::Acquire);
-        let (log_bytes, segment_bytes) = (self.log_bytes(), self.segment_bytes);
+        let (log_bytes, segment_bytes) = (self.entry_bytes(), self.segment_bytes());
         let count = self.probes.load(Ordering::Acquire);
         let last_us = Some(self.probe_us.load(Ordering::Relaxed)).filter(|&us| syncs && us != UNKNOWN);
         DiskReadings {
             space: self.bytes().map(|free_bytes| Space { free_bytes, allocated_bytes, log_bytes, segment_bytes }),
             probes: Some(Probes { count, last_us }),
             is_damaged: self.is_damaged(),
+            failures: self.failures.load(Ordering::Relaxed),
         }
+    }
+
+    /// The length of a full segment on the disk as it is now.
+    pub(super) fn segment_bytes(&self) -> u64 {
+        growth::fitting_bytes(self.full_segment_bytes, self.bytes().unwrap_or(u64::MAX).saturating_add(self.log_bytes()))
     }
 
     /// Takes what the replica needs.
@@ -84,17 +95,17 @@ impl RoomLeft {
     /// What a snapshot must leave free. The log stops growing by itself, so it needs only the entries that it has taken, and the
     /// segments that it makes ahead of time.
     pub(super) fn snapshot_limit(&self) -> u64 {
-        2 * self.segment_bytes + self.unwritten_bytes.load(Ordering::Relaxed)
+        2 * self.segment_bytes() + self.unwritten_bytes.load(Ordering::Relaxed)
     }
 
     /// Below this much free space, no spare segment is kept. Replicas that share the file system could not use it.
     pub(super) fn spare_limit(&self) -> u64 {
-        (SEGMENTS_FEW * self.segment_bytes).max(self.reserve_bytes.load(Ordering::Relaxed).saturating_add(2 * self.segment_bytes))
+        (SEGMENTS_FEW * self.segment_bytes()).max(self.reserve_bytes.load(Ordering::Relaxed).saturating_add(2 * self.segment_bytes()))
     }
 
     /// Below this much, backups give their files up.
     pub(super) fn lease_limit(&self) -> u64 {
-        if self.is_overdue.load(Ordering::Relaxed) { self.spare_limit() } else { SEGMENTS_FEW * self.segment_bytes }
+        if self.is_overdue.load(Ordering::Relaxed) { self.spare_limit() } else { SEGMENTS_FEW * self.segment_bytes() }
     }
 
     /// The free space of the file system, at most a few seconds old.
@@ -113,6 +124,11 @@ impl RoomLeft {
         self.log_bytes.load(Ordering::Relaxed)
     }
 
+    /// See [`Space::log_bytes`].
+    pub fn entry_bytes(&self) -> u64 {
+        self.entry_bytes.load(Ordering::Relaxed)
+    }
+
     /// The log is cut from time to time, or will be: what it takes now says nothing of how long the disk lasts.
     pub fn expect_cuts(&self) {
         self.is_cut.store(true, Ordering::Relaxed);
@@ -123,10 +139,9 @@ impl RoomLeft {
         self.is_cut.load(Ordering::Relaxed)
     }
 
-    /// Whether a damaged segment is still part of the log, or the disk has failed its last probe.
+    /// Whether a damaged segment is still part of the log.
     pub fn is_damaged(&self) -> bool {
         self.damaged_segment.load(Ordering::Relaxed) >= self.first_segment.load(Ordering::Relaxed)
-            || self.has_failed_probe.load(Ordering::Relaxed)
     }
 
     /// Takes the error of any reader of the log. It counts if it shows that a segment of the log is damaged.
@@ -142,9 +157,8 @@ impl RoomLeft {
         self.first_segment.store(first, Ordering::Relaxed);
     }
 
-    pub(super) fn record_probe(&self, duration: Duration, has_failed: bool) {
+    pub(super) fn record_probe(&self, duration: Duration) {
         self.probe_us.store(duration.as_micros() as u64, Ordering::Relaxed);
-        self.has_failed_probe.store(has_failed, Ordering::Relaxed);
         self.probes.fetch_add(1, Ordering::Release);
     }
 
@@ -157,7 +171,8 @@ impl RoomLeft {
         self.bytes.store(bytes, Ordering::Relaxed);
     }
 
-    pub(super) fn set_log_bytes(&self, bytes: u64, open_bytes: u64) {
+    pub(super) fn set_log_bytes(&self, bytes: u64, entry_bytes: u64, open_bytes: u64) {
+        self.entry_bytes.store(entry_bytes, Ordering::Relaxed);
         self.log_bytes.store(bytes, Ordering::Relaxed);
         self.open_bytes.store(open_bytes, Ordering::Relaxed);
     }
@@ -204,13 +219,6 @@ impl Room {
     }
 }
 
-/// What a process may still take of a file system with so many blocks, so many of them free, and so many of those for
-/// everybody; `None` where there are none at all, as in one that does not know its size. Who is privileged may have them all.
-pub(super) fn free_bytes([blocks, free, for_everybody]: [u64; 3], block_bytes: u64, is_privileged: bool) -> Option<u64> {
-    let left = if is_privileged { free } else { for_everybody };
-    (blocks > 0).then(|| left.saturating_mul(block_bytes))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -244,14 +252,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_for_root_counts_for_root_and_without_a_size_nothing_is_known() {
-        assert_eq!([false, true].map(|is_privileged| free_bytes([100, 5, 0], 4096, is_privileged)), [Some(0), Some(5 * 4096)]);
-        assert_eq!(free_bytes([0, 0, 0], 4096, false), None);
+    fn segments_follow_the_space_that_the_log_could_take_now() {
+        let left = RoomLeft::new(SEGMENT_BYTES, Arc::default());
+        let mib_with = |free_mib: u64, log_mib: u64| {
+            left.set_free_bytes(free_mib << 20);
+            left.set_log_bytes(log_mib << 20, 0, 0);
+            left.readings(true).space.unwrap().segment_bytes >> 20
+        };
+        assert_eq!([mib_with(9_000, 0), mib_with(1_100, 0), mib_with(100, 1_000), mib_with(100, 0), mib_with(0, 0)], [64, 16, 16, 1, 1]);
     }
 
     #[test]
     fn what_a_log_that_is_cut_takes_at_the_moment_is_no_reason_to_warn() {
-        let left = RoomLeft::new(SEGMENT_BYTES);
+        let left = RoomLeft::new(SEGMENT_BYTES, Arc::default());
         left.set_free_bytes(GB);
         left.record_write(GB, true);
         left.record_write(GB, true);

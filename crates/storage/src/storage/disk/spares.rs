@@ -20,16 +20,15 @@ use super::segment;
 #[derive(Clone)]
 pub(in crate::storage) struct Spares {
     directory: Directory,
-    segment_bytes: u64,
     room_left: Arc<RoomLeft>,
-    /// The numbers that they had as segments. The lock is not held during I/O.
-    numbers: Arc<Mutex<Vec<u32>>>,
+    /// The numbers that they had as segments, and their lengths. The lock is not held during I/O.
+    files: Arc<Mutex<Vec<(u32, u64)>>>,
 }
 
 impl Spares {
     pub fn new(directory: Directory, segment_bytes: u64) -> Self {
-        let room_left = Arc::new(RoomLeft::new(segment_bytes));
-        Self { directory, segment_bytes, room_left, numbers: Arc::default() }
+        let room_left = Arc::new(RoomLeft::new(segment_bytes, directory.failures()));
+        Self { directory, room_left, files: Arc::default() }
     }
 
     /// The measurements of the disk, which tell when spares have to go.
@@ -47,12 +46,10 @@ impl Spares {
     pub(super) fn recover(&self, first_segment: u32) -> Result<(), DiskError> {
         for number in self.directory.names()?.iter().filter_map(|it| segment::parse_spare_name(it))
         {
-            if number < first_segment
-                && self.open_if_suitable(&segment::spare_name(number)).is_some()
-            {
-                self.numbers.lock().push(number);
-            } else {
-                self.delete(number);
+            let name = segment::spare_name(number);
+            match (number < first_segment).then(|| self.open_if_suitable(&name)).flatten() {
+                Some((_, bytes)) => self.files.lock().push((number, bytes)),
+                None => self.delete(number),
             }
         }
         self.keep_reserve();
@@ -61,33 +58,32 @@ impl Spares {
 
     /// Deletes one spare if there are more than `wanted`, and returns whether it has.
     pub(super) fn delete_excess(&self, wanted: usize) -> bool {
-        let has_excess = self.numbers.lock().len() > wanted;
-        has_excess && self.pop().inspect(|&number| self.delete(number)).is_some()
+        let has_excess = self.files.lock().len() > wanted;
+        has_excess && self.pop().inspect(|&(number, _)| self.delete(number)).is_some()
     }
 
     /// Takes an obsolete segment out of the log, and keeps it if there are fewer than `wanted` spares.
     pub(super) fn retire(&self, number: u32, wanted: usize) -> Result<(), DiskError> {
-        let (name, count) = (segment::name(number), self.numbers.lock().len());
-        let is_kept = count < wanted
-            && !self.lacks(self.room_left.spare_limit())
-            && self.open_if_suitable(&name).is_some()
-            && self.directory.rename(&name, &segment::spare_name(number)).is_ok();
-        if !is_kept {
+        let (name, count) = (segment::name(number), self.files.lock().len());
+        let is_wanted = count < wanted && !self.lacks(self.room_left.spare_limit());
+        let suitable = is_wanted.then(|| self.open_if_suitable(&name)).flatten();
+        let rename = |_: &u64| self.directory.rename(&name, &segment::spare_name(number)).is_ok();
+        let Some(bytes) = suitable.map(|(_, bytes)| bytes).filter(rename) else {
             return self.remove(&name);
-        }
-        self.numbers.lock().push(number);
+        };
+        self.files.lock().push((number, bytes));
         Ok(())
     }
 
     /// Gives a spare this name. Returns false if there is none.
     pub(super) fn take(&self, name: &str) -> Result<bool, DiskError> {
-        while let Some(number) = self.pop() {
+        while let Some((number, bytes)) = self.pop() {
             // After a power cut, the file must not return as its former segment with other contents.
             // Another thread may have retired it just now.
-            self.directory.sync().inspect_err(|_| self.numbers.lock().push(number))?;
+            self.directory.sync().inspect_err(|_| self.files.lock().push((number, bytes)))?;
             let spare = segment::spare_name(number);
             // Only now, because no reader can open it any more.
-            let is_free = self.open_if_suitable(&spare).is_some_and(|file| file.is_unshared());
+            let is_free = self.open_if_suitable(&spare).is_some_and(|(file, _)| file.is_unshared());
             if is_free && self.directory.rename(&spare, name).is_ok() {
                 return Ok(true);
             }
@@ -97,13 +93,13 @@ impl Spares {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        self.numbers.lock().len() as u64 * self.segment_bytes
+        self.files.lock().iter().map(|&(_, bytes)| bytes).sum()
     }
 
     /// Deletes spares until the file system has this much free space, or none is left.
     pub fn free_up(&self, bytes: u64) {
         while self.bytes() > 0 && self.lacks(bytes) {
-            if let Some(number) = self.pop() {
+            if let Some((number, _)) = self.pop() {
                 self.delete(number);
             }
         }
@@ -114,20 +110,20 @@ impl Spares {
         self.free_up(self.room_left.spare_limit());
     }
 
-    fn pop(&self) -> Option<u32> {
-        self.numbers.lock().pop()
+    fn pop(&self) -> Option<(u32, u64)> {
+        self.files.lock().pop()
     }
 
     fn lacks(&self, bytes: u64) -> bool {
         self.directory.free_bytes().is_some_and(|free| free < bytes)
     }
 
-    /// On a file system that copies on write, an old file would not reserve any space.
-    fn open_if_suitable(&self, name: &str) -> Option<Arc<dyn LogFile>> {
-        self.directory.file(name, OpenMode::Existing).ok().filter(|file| {
-            file.length().is_ok_and(|length| length == self.segment_bytes)
-                && file.is_overwritten_in_place()
-        })
+    /// The file and its length, if it is as long as a full segment is now. On a file system that
+    /// copies on write, an old file would not reserve any space.
+    fn open_if_suitable(&self, name: &str) -> Option<(Arc<dyn LogFile>, u64)> {
+        let file = self.directory.file(name, OpenMode::Existing).ok()?;
+        let bytes = file.length().ok().filter(|&it| it == self.room_left.segment_bytes())?;
+        file.is_overwritten_in_place().then_some((file, bytes))
     }
 
     fn delete(&self, number: u32) {

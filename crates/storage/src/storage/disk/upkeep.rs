@@ -144,9 +144,11 @@ impl Worker {
     /// Before the first mark nothing is written, because the log has no record to vouch for.
     fn probe(&mut self) {
         let began = Instant::now();
-        let result = self.last_mark.map(|mark| self.mark_file.write(&self.directory, mark));
-        let has_failed = matches!(result, Some(Err(error)) if error.is_failure_of_disk());
-        self.room_left.record_probe(began.elapsed(), has_failed);
+        if let Some(mark) = self.last_mark {
+            // The directory counts a failure, and the file has logged it.
+            let _ = self.mark_file.write(&self.directory, mark);
+        }
+        self.room_left.record_probe(began.elapsed());
         self.probe_due = Instant::now() + PROBE_INTERVAL;
     }
 

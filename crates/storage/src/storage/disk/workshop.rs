@@ -24,7 +24,6 @@ const SPARE_ATTEMPTS_MAX: usize = 100;
 pub(super) struct Workshop {
     pub directory: Directory,
     pub spares: Spares,
-    pub segment_bytes: u64,
     /// The length of the segment that is made next.
     pub spare_bytes: u64,
     pub incarnation: u32,

@@ -122,6 +122,10 @@ impl SnapshotStore {
                 Ok(manifest) => SnapshotEvent::Verified(job, Box::new(manifest)),
                 Err(error) => self.fail_read(job, error),
             }),
+            StoreTask::Inspect(job) => match self.inspect() {
+                Err(ReadError::Damaged(reason)) => Some(SnapshotEvent::Damaged(job, reason)),
+                _ => None,
+            },
             StoreTask::Create(job, draft) => {
                 self.create(job, *draft).err().map(|reason| SnapshotEvent::Failed(job, reason))
             }
@@ -248,12 +252,15 @@ impl SnapshotStore {
         Ok(SnapshotEvent::GapStored(job, slot.as_ref().and_then(GapFile::span)))
     }
 
+    /// Opens the current snapshot as a restart would.
+    fn inspect(&self) -> Result<(Arc<Current>, Contents), ReadError> {
+        let guard = self.shared.current.lock();
+        let current = self.check_state_file(guard.as_ref())?;
+        Ok((current.clone(), self.contents(current, None)?))
+    }
+
     fn verify(&self) -> Result<Manifest, ReadError> {
-        let (verified, contents) = {
-            let guard = self.shared.current.lock();
-            let current = self.check_state_file(guard.as_ref())?;
-            (current.clone(), self.contents(current, None)?)
-        };
+        let (verified, contents) = self.inspect()?;
         let manifest = contents.verify(&self.shared.is_interrupted)?;
         let mut current = self.shared.current.lock();
         if verified.id.is_none() && current.as_ref().is_some_and(|c| Arc::ptr_eq(c, &verified)) {

@@ -15,6 +15,7 @@ use crate::replica::message::StateMessage;
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{KeptState, Severity};
 use crate::replica::timing::backoff::Cost;
+use crate::types::payload;
 use crate::types::snapshot::{
     DatabaseState, Draft, Epoch, Job, Manifest, RefusalKind, RequestState, SnapshotEvent,
     SnapshotId, SnapshotMessage,
@@ -25,6 +26,7 @@ use super::backfill::Backfill;
 use super::candidate::CandidateHold;
 use super::catalog::Catalog;
 use super::context::{Action, Actions, ReplayView, View};
+use super::expected_size::Fit;
 use super::loader::Loader;
 use super::pacing::Pacer;
 use super::policy::Policy;
@@ -168,12 +170,11 @@ impl Snapshots {
 
     /// The size that the host expects its next snapshot to have.
     pub fn set_expected_bytes(&mut self, bytes: u64) {
-        self.catalog.set_expected_bytes(bytes);
+        self.catalog.size_mut().declare(bytes);
     }
 
-    /// Whether a snapshot of that size would not fit on the disk.
-    pub fn set_lacks_space(&mut self, lacks_space: bool) {
-        self.saver.set_lacks_space(lacks_space);
+    pub fn set_fit(&mut self, fit: Fit) {
+        self.saver.set_fit(fit);
     }
 
     /// Submitters are held, and the intake queues are empty.
@@ -209,6 +210,7 @@ impl Snapshots {
     }
 
     pub fn entry_applied(&mut self, entry: &Entry) {
+        self.catalog.size_mut().entry_applied(payload::original_len(&entry.data));
         if let Some(restart) = &mut self.restart {
             restart.entry_applied(entry);
         }
@@ -283,6 +285,11 @@ impl Snapshots {
         if self.catalog.owns(job) {
             self.catalog.verification_failed(reason, view, out);
         } else if self.saver.owns(job) {
+            // If it ran out of space, the next attempt would only fill the disk again.
+            let written = self.saver.advert().map_or(0, |it| it.bytes);
+            if view.has_host_files && written > self.catalog.size().bytes() {
+                self.catalog.size_mut().measured(written);
+            }
             self.saver.fail(reason, view, out);
             self.request.fail(reason);
         } else if self.receiver.owns(job) {

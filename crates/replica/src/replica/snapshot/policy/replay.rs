@@ -87,7 +87,7 @@ impl Policy<'_> {
     }
 
     fn save_ms(&self) -> u64 {
-        let assumed_ms = self.catalog.expected_bytes() / SAVED_BYTES_PER_MS;
+        let assumed_ms = self.catalog.size().bytes() / SAVED_BYTES_PER_MS;
         self.measured_saves_ms().min().unwrap_or(0).max(assumed_ms)
     }
 
@@ -223,7 +223,7 @@ impl Policy<'_> {
         let could_retry = view.is_durable || self.sources.any(can_save_reliably);
         // The host's own files may be far larger than anything that this process has seen.
         let knows_cost =
-            !view.has_host_files || self.is_log_whole(view) || self.catalog.expected_bytes() > 0;
+            !view.has_host_files || self.is_log_whole(view) || self.catalog.size().bytes() > 0;
         self.long_replay_ms(view).is_some()
             && self.replay.can_load
             && knows_cost
