@@ -201,6 +201,9 @@ impl Election {
     /// this process was delayed, a heartbeat or another member's campaign may be among them.
     pub fn poll(&mut self, view: &View, rng: &mut SmallRng) -> Vec<Action> {
         let is_check_due = std::mem::take(&mut self.is_check_due);
+        if let Some(raft) = &view.raft {
+            self.timer.observe(raft.term, raft.leader.is_some());
+        }
         if let Some(candidate) = self.candidate.as_mut().filter(|it| it.survey.is_some()) {
             let survey = candidate.survey.take_if(|survey| survey.is_over(view));
             return survey.map_or_else(Vec::new, |survey| self.end_survey(&survey, view, rng));

@@ -6,7 +6,7 @@
 use rand::rngs::SmallRng;
 use rand::Rng as _;
 
-use crate::ids::Time;
+use crate::ids::{Term, Time};
 use crate::replica::config::Timing;
 
 /// A campaign has precedence over later ones for this fraction of the election timeout. The default
@@ -14,6 +14,10 @@ use crate::replica::config::Timing;
 const PRECEDENCE_DIVISOR: usize = 6;
 /// A failed pre-vote disturbs nobody, so it is repeated after this fraction of the timeout.
 const RETRY_DIVISOR: usize = 4;
+/// A vote is answered only after a sync. Each further term without a leader therefore waits this
+/// many times as long for its votes, up to the limit.
+const PATIENCE_FACTOR: usize = 4;
+const PATIENCE_MS_MAX: u64 = 5_000;
 
 #[derive(Debug)]
 pub struct Timer {
@@ -27,6 +31,9 @@ pub struct Timer {
     held_until: Time,
     /// When a member whose log is at least as long as this one's last asked for votes.
     rival_asked_at: Option<Time>,
+    /// The current term, and how many have begun since a leader was known.
+    term: Option<Term>,
+    leaderless_terms: u32,
 }
 
 impl Timer {
@@ -39,6 +46,8 @@ impl Timer {
             timeout_ticks: 2 * election_ticks,
             held_until: Time(0),
             rival_asked_at: None,
+            term: None,
+            leaderless_terms: 0,
         }
     }
 
@@ -65,11 +74,22 @@ impl Timer {
         self.held_until = time;
     }
 
-    pub fn shortest_ticks(&self) -> usize {
-        self.election_ticks
+    /// Takes the current term, and whether its leader is known.
+    pub fn observe(&mut self, term: Term, has_leader: bool) {
+        let is_new = self.term.replace(term).is_some_and(|former| former < term);
+        self.leaderless_terms =
+            if has_leader { 0 } else { self.leaderless_terms.saturating_add(is_new.into()) };
     }
 
-    /// The longest timeout that any member can draw.
+    /// The shortest wait for the votes of this term. The voters wait as long as the candidate, or
+    /// their own campaigns would end its term.
+    pub fn shortest_ticks(&self) -> usize {
+        let factor = PATIENCE_FACTOR.saturating_pow(self.leaderless_terms.saturating_sub(1));
+        let limit = self.election_ticks.max((PATIENCE_MS_MAX / self.tick_ms) as usize);
+        self.election_ticks.saturating_mul(factor).min(limit)
+    }
+
+    /// The longest timeout that any member with a leader can draw.
     pub fn longest_ticks(&self) -> usize {
         2 * self.election_ticks
     }
@@ -93,7 +113,7 @@ impl Timer {
         if is_retry {
             (self.timeout_ticks / RETRY_DIVISOR).max(self.precedence_ticks() + 1)
         } else {
-            self.timeout_ticks
+            self.timeout_ticks + self.shortest_ticks() - self.election_ticks
         }
     }
 
