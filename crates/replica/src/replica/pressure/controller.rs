@@ -11,6 +11,9 @@ use crate::replica::amount::{Allowance, Amount, Quota};
 use crate::replica::logs::outbox::{Decided, Fate};
 use crate::replica::payload::Chunk;
 
+/// A queue is long if the hosts need more than this to apply it, which is about what a crash costs.
+const LONG_QUEUE_MS: u64 = 1_000;
+
 /// What the rest of the replica knows on a tick.
 #[derive(Clone, Copy)]
 pub struct View {
@@ -41,6 +44,7 @@ struct Stream {
     pacer: Pacer,
     account: Account,
     queue: Option<StandingQueue>,
+    has_long_queue: bool,
     /// The last one that the intake was given.
     allowance: Allowance,
 }
@@ -71,6 +75,7 @@ impl Pressure {
             pacer: Pacer::after(Amount::default()),
             account: Account::default(),
             queue: None,
+            has_long_queue: false,
             allowance: Allowance::default(),
         };
         Self {
@@ -157,7 +162,10 @@ impl Pressure {
         let is_paced = self.is_paced();
         (self.waits_for_successor, self.awaits_delivery) = (false, false);
         for (&partition, stream) in &mut self.streams {
-            let Stream { accepted, unproposed_logs, pacer, account, queue, allowance } = stream;
+            let Stream { accepted, unproposed_logs, pacer, account, queue, allowance, .. } = stream;
+            // A window says little about the rate until a host has been slow.
+            stream.has_long_queue = (stream.has_long_queue || pacer.is_slow())
+                && pacer.windows_until(*accepted) > LONG_QUEUE_MS / horizon_ms;
             if is_paced && *unproposed_logs > 0 {
                 let queue = queue.get_or_insert_with(|| StandingQueue::new(pacer));
                 queue.tick(pacer, (*accepted, *unproposed_logs), view.elapsed_ms, horizon_ms);
@@ -205,6 +213,11 @@ impl Pressure {
     /// The receipts of unapplied logs take space in a queue.
     pub fn awaits_delivery(&self) -> bool {
         self.awaits_delivery
+    }
+
+    /// If everything were proposed now, reads would wait for a long time until it was applied.
+    pub fn has_long_queue(&self) -> bool {
+        self.streams.values().any(|it| it.has_long_queue && it.queue.is_some())
     }
 
     /// The followers set the pace.

@@ -123,8 +123,18 @@ impl Pacer {
 
     /// A window is full because of an `apply`, and not because commits are slow or missing.
     pub fn waits_for_apply(&self) -> bool {
-        let is_slow = self.own.is_slow() || self.successor.is_slow();
-        self.quota().is_used_up() && (is_slow || !self.has_proposals())
+        self.quota().is_used_up() && (self.is_slow() || !self.has_proposals())
+    }
+
+    /// How many windows it takes to propose the logs up to `accepted`.
+    pub fn windows_until(&self, accepted: Amount) -> u64 {
+        let (queued, window) = (accepted.minus(self.proposed), self.quota().window);
+        (queued.logs / window.logs.max(1)).max(queued.bytes / window.bytes.max(1))
+    }
+
+    /// A window has been narrowed to what a host can apply.
+    pub fn is_slow(&self) -> bool {
+        self.own.is_slow() || self.successor.is_slow()
     }
 
     pub fn has_proposals(&self) -> bool {

@@ -291,6 +291,8 @@ impl Replica {
             reason_to_resign: impediments.reason_to_resign(),
             reason_to_yield: impediments.reason_to_yield(),
             cannot_serve: impediments.cannot_serve(),
+            yields_for_disk: impediments.yields_for_disk(),
+            has_long_queue: self.pressure.as_ref().is_some_and(|it| it.has_long_queue()),
             is_shutting_down: view.is_leaving,
             is_being_removed: self.registry.is_leaving(self.config.me),
             has_database: view.has_database,

@@ -30,6 +30,10 @@ pub struct View {
     pub reason_to_yield: Option<&'static str>,
     /// That reason keeps it from serving, so even a drained follower will do.
     pub cannot_serve: bool,
+    /// That reason is its disk.
+    pub yields_for_disk: bool,
+    /// A transfer would commit more queued logs than the hosts can apply in a second.
+    pub has_long_queue: bool,
     pub is_shutting_down: bool,
     pub is_being_removed: bool,
     /// The database has all logs, apart from those on their way to it.

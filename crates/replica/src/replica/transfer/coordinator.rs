@@ -27,6 +27,8 @@ pub struct Resignation {
 #[derive(Debug, Default)]
 pub struct Transfer {
     stages: Stages,
+    /// The operator has asked for a transfer during this leadership.
+    is_requested: bool,
 }
 
 impl Transfer {
@@ -63,6 +65,7 @@ impl Transfer {
     /// A new transfer request was committed, so targets that failed are tried again at once.
     pub fn request_committed(&mut self) {
         self.stages.reset_backoff();
+        self.is_requested = true;
     }
 
     /// This replica has stepped down and knows no leader yet. Call it on each tick.
@@ -73,6 +76,7 @@ impl Transfer {
     /// This replica is a follower, of `leader` if that is known.
     pub fn end(&mut self, leader: Option<MemberId>, now: Time) {
         self.stages.end(leader, now);
+        self.is_requested = false;
     }
 
     /// Cancels a transfer that is no longer wanted, and chooses the target of the next one.
@@ -87,7 +91,16 @@ impl Transfer {
         let target = successor::substitute(view, &self.stages)
             .or_else(|| self.preferred_target(view, &mut actions))
             .filter(|it| !self.is_active() && !self.stages.must_wait(it.member, view.now));
-        actions.push(Action::Prepare(target));
+        // Nobody has asked for these transfers, so they must not cost more than a crash.
+        let is_automatic = view.yields_for_disk || view.reason_to_yield.is_none();
+        let is_harmful = view.has_long_queue && is_automatic && !self.is_requested;
+        if is_harmful && view.yields_for_disk && view.cannot_serve && target.is_some() {
+            let text =
+                "stepping down: the disk here takes no logs, and the queued logs would take \
+                        long to apply";
+            return vec![Action::Log(Severity::Warning, text.into()), Action::StepDown];
+        }
+        actions.push(Action::Prepare(target.filter(|_| !is_harmful)));
         actions
     }
 

@@ -57,6 +57,8 @@ fn view() -> View {
         is_held_up_by_host: false,
         avoided: Vec::new(),
         is_stuck_without_memory: false,
+        yields_for_disk: false,
+        has_long_queue: false,
         first_index: LogIndex(60),
         has_takeovers: false,
         followers: vec![follower(target(1)), follower(target(2))],
