@@ -35,6 +35,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         version: env!("CARGO_PKG_VERSION").to_owned(),
         live: health::check_process(sample).is_ok(),
         shard_accepts_logs: reason.is_none(),
+        stalled_seconds: health::stalled_seconds(sample),
         ready: Some(health::check_ready(sample).is_ok()),
         reason,
         health: health.into(),

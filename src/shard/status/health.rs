@@ -30,6 +30,19 @@ pub(super) fn check_process<'a>(sample: &'a Sample<'_>) -> Result<&'a Status, St
 
 /// Whether the shard accepts logs, as far as this process knows, or else why not.
 pub(super) fn check_shard(sample: &Sample<'_>) -> Result<(), String> {
+    check_known_causes(sample)?;
+    stalled_seconds(sample).map_or(Ok(()), |seconds| {
+        Err(format!("logs are waiting, and the leader has applied nothing for {seconds} s"))
+    })
+}
+
+/// How long the leader has applied nothing, if that is the only sign that it accepts no logs.
+pub(super) fn stalled_seconds(sample: &Sample<'_>) -> Option<u64> {
+    let ms = sample.replica().ok()?.standstill_ms?;
+    check_known_causes(sample).is_ok().then_some(ms / 1_000)
+}
+
+fn check_known_causes(sample: &Sample<'_>) -> Result<(), String> {
     let status = check_process(sample)?;
     match status.waits_for {
         WaitsFor::Restart => Err(status.advice.clone().unwrap_or_default()),

@@ -46,8 +46,8 @@ pub enum Problem {
     Split(String),
 }
 
-/// Fails if the shard is split or accepts no logs.
-fn check_service(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
+/// Fails if the shard is split, or unless it `serves`.
+fn check_service(answers: &Answers<'_, impl Answer>, serves: bool) -> Result<(), Problem> {
     // Other remedies may discard data, so the advice to take backups comes first.
     let fork = || Fork::find(answers).map(|it| format!("{it} ")).unwrap_or_default();
     if let Some(groups) = split(answers) {
@@ -57,7 +57,7 @@ fn check_service(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
             fork()
         )));
     }
-    if !accepts(answers) {
+    if !serves {
         let cluster = leader(answers).and_then(|it| it.cluster.as_ref());
         let advice = match cluster.and_then(|it| it.waits_for.filter(|&shard| shard != it.shard)) {
             Some(shard) => format!("It waits for shard {shard}; see the status of that shard."),
@@ -79,7 +79,8 @@ pub fn check_stop(
     answers: &Answers<'_, impl Answer>,
     names: &[String],
 ) -> Result<Option<String>, Problem> {
-    check_service(answers)?;
+    // Stopping the leader may be the remedy for its stall.
+    check_service(answers, accepts(answers) || is_stalled(answers))?;
     // With two leaders, neither assessment describes the shard.
     let leaders = reached(answers).filter(|(_, it)| it.role() == Some(Role::Leader)).count();
     if let Some(fork) = Fork::find(answers).filter(|_| leaders > 1) {
@@ -119,7 +120,7 @@ pub fn health(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
     let diverged =
         reached(answers).filter(|(_, answer)| answer.database_state == DatabaseState::Diverged);
     let diverged: Vec<String> = diverged.map(|(name, _)| name).collect();
-    check_service(answers)?;
+    check_service(answers, accepts(answers))?;
     if let Some(fork) = Fork::find(answers) {
         return Err(Problem::Diverged(fork.to_string()));
     }
@@ -273,6 +274,11 @@ pub fn accepts(answers: &Answers<'_, impl Answer>) -> bool {
         // It may be the one that can't be reached.
         None => answers.iter().flat_map(|(_, answer)| answer).any(|it| it.shard_accepts_logs),
     }
+}
+
+/// Whether the shard accepts no logs only because its leader has stopped applying them.
+pub fn is_stalled(answers: &Answers<'_, impl Answer>) -> bool {
+    leader(answers).is_some_and(|leader| leader.stalled_seconds.is_some())
 }
 
 /// A value as [`printable`] text.

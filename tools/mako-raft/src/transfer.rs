@@ -89,9 +89,13 @@ fn await_leader(
         };
         if Instant::now() >= until {
             let reason = reason.map_or_else(String::new, |reason| format!(" ({reason})"));
+            // Only the leader knows why it does not hand over.
+            let leader = leader_of(replicas).ok();
+            let cause = leader.as_ref().and_then(|it| voter(name, it)?.explanation.as_deref());
+            let cause = cause.map_or_else(String::new, |it| format!("{} ", printable(it)));
             return Err(Unfinished::NotYet(format!(
                 "{name} is now the preferred leader, but has not taken over after {} s{reason}. \
-                 It will take over once it is running, is connected and has a complete database; \
+                 {cause}It will take over once it is running, is connected and has a complete database; \
                  see mako-raft status.",
                 wish.timeout.as_secs()
             )));
@@ -103,19 +107,22 @@ fn await_leader(
 /// Refuses a voter that is sick, or has diverged for good. One that is only absent, catching up or
 /// about to reload may be preferred, and takes over when it is ready.
 fn check_successor(name: &str, leader: &Report) -> Result<(), String> {
-    use VoterProblem::{DatabaseDiverged, NoProgress, NotRecoverable, StuckCallbacks};
+    use VoterProblem::{DatabaseDiverged, HungDisk, NoProgress, NotRecoverable, StuckCallbacks};
     let can_reload = leader.snapshot.as_ref().is_some_and(|snapshot| snapshot.sources > 0);
     let is_sick = |voter: &&Voter| match voter.reason.known() {
-        Some(StuckCallbacks | NoProgress | NotRecoverable) => true,
+        Some(StuckCallbacks | NoProgress | NotRecoverable | HungDisk) => true,
         Some(DatabaseDiverged) => !can_reload,
         _ => false,
     };
-    let mut voters = leader.assessment.iter().flat_map(|assessment| &assessment.voters);
-    match voters.find(|voter| voter.process == name).filter(is_sick) {
+    match voter(name, leader).filter(is_sick) {
         Some(voter) => Err(format!(
             "Leadership was not transferred: {}",
             printable(voter.explanation.as_deref().unwrap_or(name))
         )),
         None => Ok(()),
     }
+}
+
+fn voter<'a>(name: &str, leader: &'a Report) -> Option<&'a Voter> {
+    leader.assessment.as_ref()?.voters.iter().find(|voter| voter.process == name)
 }

@@ -2,7 +2,9 @@
 
 use std::sync::Mutex;
 
-use mako_raft::shard::verdict::{accepts, causes, leader, printable, reached, split, voters, word};
+use mako_raft::shard::verdict::{
+    accepts, causes, is_stalled, leader, printable, reached, split, voters, word,
+};
 
 use super::render::{document, notes, verdict};
 use super::{conclude, repeat, warn_of_setup, Findings};
@@ -38,6 +40,7 @@ pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> 
                     Some(difference) => Err(Unfinished::Failed(difference)),
                     None if check_reached(answers).is_ok()
                         && !accepts(answers)
+                        && !is_stalled(answers)
                         && split(answers).is_none() =>
                     {
                         Err(verdict(answers).into())

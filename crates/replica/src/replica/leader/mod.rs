@@ -3,7 +3,7 @@
 //! - `role.rs`: [`Leading`], which owns that state and is dropped with the term. Read this first
 //! - `followers.rs`: what the other members need of the log, and the facts for the assessment
 //! - `links.rs`: the links that are missing between running voters
-//! - `progress.rs`: whether commits have stalled
+//! - `progress.rs`: whether commits or deliveries have stalled
 //! - `pacing.rs`: slows the log down for a learner that the majority needs
 //! - `absence.rs`: the members that have been silent for long
 

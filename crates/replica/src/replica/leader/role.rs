@@ -18,7 +18,7 @@ use crate::replica::transfer::{Grants, Resignation};
 
 use super::absence::AbsentMembers;
 use super::pacing::Pacing;
-use super::progress::CommitWatch;
+use super::progress::{ApplyWatch, CommitWatch};
 
 /// One term of leadership. The public fields are components with private state of their own.
 pub struct Leading {
@@ -38,6 +38,7 @@ pub struct Leading {
     backlogged: BTreeMap<MemberId, LogIndex>,
     marks: Marks,
     commits: CommitWatch,
+    pub applies: ApplyWatch,
     pub absent: AbsentMembers,
     pub refused: RefusedMembers,
     pub admission: Admission,
@@ -63,6 +64,7 @@ impl Leading {
             backlogged: BTreeMap::new(),
             marks: Marks::default(),
             commits: CommitWatch::default(),
+            applies: ApplyWatch::default(),
             absent: AbsentMembers::default(),
             refused: RefusedMembers::default(),
             admission: Admission::default(),

@@ -113,6 +113,7 @@ impl Replica {
             leading.observe_followers(node, &mut self.peers, self.snapshots.sources(), now);
         }
         self.observe_own_progress();
+        self.observe_applies(elapsed_ms);
         self.tick_disk(elapsed_ms);
         self.tick_link_report();
         self.tick_setbacks();

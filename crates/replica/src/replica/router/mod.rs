@@ -305,6 +305,7 @@ impl Replica {
             backlog_cause: self.backlog_cause(),
             own_shortfall: self.own_shortfall(),
             leader_accepts_logs: self.leader_accepts_logs(),
+            standstill_ms: self.standstill_ms(),
             is_announced: self.host.is_announced(),
             obstacle: self.impediments().obstacle(),
             is_drained: self.drain.is_drained(),

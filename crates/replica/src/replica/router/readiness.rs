@@ -26,6 +26,25 @@ impl Replica {
         self.own_progress.observe(seen, advert.as_ref(), moment_ms, self.clock.last_tick());
     }
 
+    /// Called on each tick of a member.
+    pub(super) fn observe_applies(&mut self, elapsed_ms: u64) {
+        let (Some(node), Some(leading)) = (self.phase.node(), &mut self.leading) else { return };
+        let (processed, streams) = (self.dispatcher.processed_index(), self.dispatcher.streams());
+        let delivered =
+            self.config.own_partitions.iter().map(|&it| streams.progress(it).0 .0).sum();
+        let logs_wait = self.outbox.undecided_logs() > 0 || processed < node.commit_index();
+        leading.applies.observe(
+            (processed, delivered),
+            logs_wait && self.host.is_announced(),
+            elapsed_ms,
+        );
+    }
+
+    /// See [`Status::standstill_ms`](crate::replica::output::Status::standstill_ms).
+    pub(super) fn standstill_ms(&self) -> Option<u64> {
+        self.leading.as_ref()?.applies.standstill_ms()
+    }
+
     /// `None` until the leader has said where it is.
     pub(super) fn own_position(&self, node: &Node) -> Option<Position> {
         let ((term, own_last), own_commit) = (node.log_end(), node.commit_index());
@@ -130,7 +149,9 @@ impl Replica {
     /// A leader of an earlier release reports only whether it has a database.
     pub(super) fn leader_accepts_logs(&self) -> bool {
         if self.leads() {
-            return self.host.is_announced() && !self.waits.is_waiting();
+            return self.host.is_announced()
+                && !self.waits.is_waiting()
+                && self.standstill_ms().is_none();
         }
         let report = self.leader_peer().and_then(|leader| leader.report);
         !report.is_some_and(|it| it.accepts_no_logs || it.is_witness)

@@ -1,7 +1,10 @@
 //! The log message for each kind of wait, and how long the wait must last before it is logged.
 
+use std::collections::BTreeSet;
+
 use crate::ids::ProcessId;
 use crate::replica::bootstrap::{self, notices, Bootstrap, Hold, Obstacle};
+use crate::replica::lineage::Member;
 use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
 use crate::replica::output::WaitsFor;
@@ -30,6 +33,17 @@ const RESTART_MS: u64 = 10_000;
 /// The majority has been missing for so long that it may be lost for good.
 pub fn may_have_lost_majority(view: &View) -> bool {
     view.quorum_lost_ms >= RESTART_MS
+}
+
+/// The connected voters that run as members which the shard has since replaced.
+pub fn outdated_voters(view: &View) -> BTreeSet<ProcessId> {
+    let Some(node) = view.phase.node() else { return BTreeSet::new() };
+    let voters = node.log().conf_state().voters.iter().filter_map(|&id| node.members().get(id));
+    let is_outdated = |voter: &&Member| {
+        let peer = view.shard.peers.get(voter.process).filter(|peer| peer.run.is_some());
+        peer.and_then(|it| it.member_in(node.lineage().id)).is_some_and(|id| id < voter.id)
+    };
+    voters.filter(is_outdated).map(|voter| voter.process).collect()
 }
 
 /// The sole executor, if it is another process and the cause of this wait.
@@ -311,6 +325,13 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
             list(super::stalls::short_of_space(view))
         ),
         WaitsFor::Majority if node.is_blank() => explain_blank(view, node),
+        WaitsFor::Majority if !outdated_voters(view).is_empty() => format!(
+            "no leader: the data directories of {} are from before those replicas were rebuilt, so \
+             they cannot vote. Stop them, and start them with the newer directories, which may be \
+             hidden under their volumes. Only if those are lost, run mako-raft force-new-cluster \
+             on the replica with the longest log",
+            list(outdated_voters(view).into_iter())
+        ),
         WaitsFor::Majority if !stopped_voters(view, node).is_empty() => {
             explain_shutdown(view, stopped_voters(view, node))
         }

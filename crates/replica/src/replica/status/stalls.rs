@@ -21,6 +21,7 @@ pub fn diagnose(view: &View) -> Vec<Stall> {
     let own = |reason| vec![Stall { process: view.shard.config.me, reason }];
     let policy = view.snapshots;
     let stalled_ms = leading.stalled_ms(view.shard.now);
+    let is_at_standstill = leading.applies.standstill_ms().is_some();
     match waits_for(view) {
         _ if view.space_wait.is_some() => {
             let stall = |process| Stall { process, reason: "is short of disk space" };
@@ -39,7 +40,12 @@ pub fn diagnose(view: &View) -> Vec<Stall> {
         }
         WaitsFor::Database => own("leads without a complete database"),
         WaitsFor::HandOver => own("is transferring leadership"),
-        _ if stalled_ms < view.shard.at_least_round_trips(4, STALL_MS) => Vec::new(),
+        _ if is_at_standstill && policy.saver.is_in_callbacks() => {
+            own("delivers no logs until its host has saved a snapshot")
+        }
+        _ if !is_at_standstill && stalled_ms < view.shard.at_least_round_trips(4, STALL_MS) => {
+            Vec::new()
+        }
         _ if view.impediments.has(Impediment::WrongCluster) => {
             own("has the wrong cluster file, or none")
         }

@@ -9,7 +9,8 @@ use crate::replica::phase::Phase;
 use crate::types::rate_limiter::Reminders;
 
 use super::explanations::{
-    awaited_executor, explain, explain_contradiction, may_have_lost_majority, patience_ms,
+    awaited_executor, explain, explain_contradiction, may_have_lost_majority, outdated_voters,
+    patience_ms,
 };
 use super::view::View;
 
@@ -42,7 +43,8 @@ pub fn advice(view: &View) -> Option<String> {
     let what = waits_for(view);
     let is_outside =
         view.phase.bootstrap().is_some() || matches!(what, WaitsFor::Restart | WaitsFor::Shutdown);
-    let is_stranded = what == WaitsFor::Majority && may_have_lost_majority(view)
+    let is_stranded = what == WaitsFor::Majority
+        && (may_have_lost_majority(view) || !outdated_voters(view).is_empty())
         || awaited_executor(view, what).is_some();
     explain_contradiction(view)
         .or_else(|| (is_outside || is_stranded).then(|| explain(view, what, 0)))
