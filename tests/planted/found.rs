@@ -4,8 +4,10 @@ use std::ops::Range;
 
 use mako_raft::types::planted::{plant, Bug};
 
+use crate::script::serving;
 use crate::sim::checks::Checked;
-use crate::sim::plan::{Profile, Request};
+use crate::sim::operator::request_snapshot;
+use crate::sim::plan::{Feature, Plan, Profile, Request};
 use crate::sim::run::run;
 use crate::sim::trace::Detail;
 use crate::{cluster, regressions};
@@ -98,9 +100,30 @@ finds! {
     a_refusal_that_later_logs_overtake_is_found: RefusalAfterLogs, Bank, 16..116, "refusal,preemption", "";
     a_pause_that_overtakes_queued_logs_is_found: PauseBeforeLogs, Bank, 4..50, "small-buffers,preemption,prefer,snapshot", "";
     a_shutdown_that_overtakes_queued_logs_is_found: RetireBeforeLogs, Bank, 36..136, "shutdown,preemption", "";
+    a_reserve_that_ignores_the_growth_of_the_database_is_found: ReserveIgnoresGrowth, Snapshots, 0..50, "disks,growth", "mixed-disks,host-files,few-voters";
+}
+
+#[test]
+fn campaigns_that_do_not_wait_for_a_slow_disk_are_found() {
+    find(Bug::ImpatientCampaigns, 2..150, |seed| {
+        let request = Request::new(seed, Profile::Promise);
+        let request = request.tuned("take-away,disks,slow-disk", "overload,heavy-load");
+        run(request, Detail::Nothing).violation.map_or(Ok(()), Err)
+    });
 }
 
 // Few random seeds have the situations that the remaining bugs need.
+
+#[test]
+fn status_0_on_a_leader_that_applies_nothing_is_found() {
+    find(Bug::IgnoreStandstill, 0..1, |seed| {
+        let plan = Plan::fixed(seed, &[Feature::Disks, Feature::Snapshots, Feature::SavesAsLeader]);
+        let mut world = serving(Plan { voters: 1, ..plan })?;
+        world.machines[0].defects.saves_hang = true;
+        request_snapshot(&mut world, 0)?;
+        world.run_ms(10_000)
+    });
+}
 
 #[test]
 fn a_seal_that_is_reported_before_it_commits_is_found() {

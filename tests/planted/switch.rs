@@ -120,6 +120,9 @@ bugs! {
     RestoreTheLesser,
     FormWithSome,
     TakeOutTooSoon,
+    ReserveIgnoresGrowth,
+    ImpatientCampaigns,
+    IgnoreStandstill,
 }
 
 thread_local! {

@@ -6,15 +6,20 @@ use mako_raft::types::digest::CheckVerdict;
 use mako_raft::types::disk::DiskState;
 
 use crate::script::{bank, process, seconds_served, status};
+use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
+use crate::sim::faults::disks::damage_file;
+use crate::sim::faults::growth::{await_compactions, grow};
 use crate::sim::faults::hosts::replay_wrongly;
 use crate::sim::faults::links::{around, block, unblock};
+use crate::sim::faults::processes::shut_down;
 use crate::sim::operator::{self, status as verdict};
-use crate::sim::plan::Feature::{Disks, Preemption, Snapshots};
+use crate::sim::plan::Feature::{Disks, Preemption, SavesAsLeader, Snapshots};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
+use crate::sim::world::disk::Damage;
 use crate::sim::world::{MachineId, World};
 
 const SEGMENT_BYTES: u64 = 16 << 10;
@@ -64,6 +69,95 @@ fn a_shard_keeps_serving_on_small_disks_without_a_change_of_leader() -> Checked 
         assert_eq!(status(&world, 0).term, term);
     }
     Ok(())
+}
+
+#[test]
+fn a_database_grows_to_a_third_of_the_disks_during_a_slow_first_save() -> Checked {
+    for (seed, factor) in [(0, 1), (1, 3)] {
+        let mut world = deployed(busy_bank(seed))?;
+        assert!(grow(&mut world, 0, factor, |_| Ok(true))?);
+        await_compactions(&mut world, 0)?;
+        assert_eq!(seconds_served(&mut world, 10)?, 10, "seed {seed}");
+        assert_eq!((status(&world, 0).term.0, world.count(Count::Lost)), (1, 0));
+    }
+    Ok(())
+}
+
+#[test]
+fn a_leader_that_leaves_with_a_full_queue_keeps_the_space_of_its_snapshot() -> Checked {
+    for shuts_down in [false, true] {
+        let mut plan =
+            Plan { features: Plan::fixed(0, &[Disks, Snapshots]).features, ..busy_bank(0) };
+        (plan.limits.queue_bytes, plan.limits.outbox_bytes) = (1 << 20, 1 << 20);
+        let mut world = deployed(plan)?;
+        let leave = |world: &mut World| {
+            world.run_ms(4_000)?;
+            assert!(if shuts_down { shut_down(world, 0)? } else { operator::hand_over(world, 0) });
+            world.run_ms(1_000)?;
+            let disk = world.machines[0].disk();
+            assert!(2 * disk.readings().space.unwrap().free_bytes > disk.capacity_bytes().unwrap());
+            Ok(true)
+        };
+        assert!(grow(&mut world, 0, 1, leave)?);
+        await_compactions(&mut world, 0)?;
+        assert!(shuts_down || world.poll(30_000, |it| it.executing(0) > Some(0))?);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_voter_whose_syncs_outlast_the_election_timeout_completes_a_majority() -> Checked {
+    for (seed, delay_ms) in [(0, 700), (1, 700), (2, 400), (3, 2_000)] {
+        let mut world = deployed(Plan::fixed(seed, &[Disks]))?;
+        world.machines[2].defects.disk_delay_us = 1_000 * delay_ms;
+        world.run_ms(8_000)?;
+        world.kill(0, "crash");
+        await_failover(&mut world)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_leader_whose_save_hangs_is_not_said_to_accept_logs() -> Checked {
+    for voters in [1, 3] {
+        let plan = Plan::fixed(0, &[Disks, Snapshots, SavesAsLeader]);
+        let mut world = deployed(Plan { voters, ..plan })?;
+        world.machines[0].defects.saves_hang = true;
+        world.machines[1..].iter_mut().for_each(|it| it.defects.saves_fail = true);
+        operator::request_snapshot(&mut world, 0)?;
+        world.expect("the leader saves", |it| {
+            _ = operator::request_snapshot(it, 0);
+            !status(it, 0).snapshot.progress.is_empty()
+        })?;
+        world.run_ms(6_000)?;
+        assert!(verdict::problem(&world, 0).starts_with("Err(Failed"), "{}", world.summary());
+        assert!((0..usize::from(voters)).all(|it| !status(&world, it).leader_accepts_logs));
+        assert_eq!(status(&world, 0).stalls.len(), 1);
+        assert!(!verdict::refusal_to_stop(&world, 0).contains("accepts no logs"));
+        world.machines[0].defects.saves_hang = false;
+        world.with(0, |_, _| ());
+        world.run_ms(1_000)?;
+        assert!(status(&world, 0).leader_accepts_logs && world.executing(0) == Some(0));
+    }
+    Ok(())
+}
+
+#[test]
+fn the_deleted_snapshots_of_an_idle_shard_are_replaced() -> Checked {
+    let mut world = deployed(busy_bank(0))?;
+    limit_space(&mut world, &[0, 1, 2], Some(48));
+    world.expect("all have compacted", |it| {
+        it.machines.iter().all(|it| it.disk().compactions() > 1)
+    })?;
+    limit_space(&mut world, &[0, 1, 2], None);
+    world.cx.has_load = false;
+    world.run_ms(5_000)?;
+    assert!((0..3).all(|it| damage_file(&mut world, it, Damage::Missing)));
+    world.run_ms(5_000)?;
+    assert!((0..3).all(|it| status(&world, it).snapshot.counters.damaged == 1));
+    (0..3).for_each(|machine| world.kill(machine, "crash"));
+    (0..3).for_each(|machine| world.start(machine));
+    world.expect("the status is 0", |it| verdict::is_zero(it, 0))
 }
 
 #[test]

@@ -4,6 +4,7 @@ use mako_raft::ids::{LogIndex, Term};
 
 use crate::script::{bank, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
+use crate::sim::faults::disks::restore_copies;
 use crate::sim::faults::links::{around, block, unblock};
 use crate::sim::faults::old_members::{add_voter, check_winner, has_leader, Copies};
 use crate::sim::operator::histories::{
@@ -236,5 +237,30 @@ fn the_check_notices_a_wipe_without_a_backup() -> Checked {
     reinstall(&mut world, 0);
     world.expect("the shard is whole again", |it| is_zero(it, 0))?;
     assert_eq!(acknowledged.check(&world, 0).map_err(|it| it.check), Err(ADVICE_KEEPS_LOGS));
+    Ok(())
+}
+
+#[test]
+fn a_majority_that_returns_with_the_volumes_from_before_its_rebuild_is_named() -> Checked {
+    let mut world = serving(bank(0, &[Disks]))?;
+    let mut volumes = Vec::new();
+    for machine in 1..3 {
+        world.close(machine);
+        volumes.push((machine, world.machines[machine].disk().copy()));
+        world.wipe(machine);
+        reinstall(&mut world, machine);
+        world.expect("it has been rebuilt", |it| is_zero(it, 0))?;
+    }
+    restore_copies(&mut world, volumes);
+    (1..3).for_each(|machine| world.start(machine));
+    for _ in 0..2 {
+        world.run_ms(6_000)?;
+        let advice = Vec::from_iter((0..3).map(|it| status(&world, it).advice.unwrap_or_default()));
+        assert!(
+            advice[0].contains("directories of process 1, process 2 are from before"),
+            "{advice:?}"
+        );
+        assert!(advice[1..].iter().all(|it| !it.contains("force-new-cluster")), "{advice:?}");
+    }
     Ok(())
 }

@@ -1,12 +1,14 @@
 //! Clients offer ten times as many small logs as the hosts can apply.
 
 use mako_raft::replica::output::WaitsFor;
+use mako_raft::types::disk::DiskState;
 
 use crate::script::{process, serving, status, step_until};
 use crate::sim::checks::backlog::IS_BOUNDED;
-use crate::sim::checks::Checked;
+use crate::sim::checks::{Checked, Violation};
+use crate::sim::coverage::Count;
 use crate::sim::operator::prefer;
-use crate::sim::plan::Feature::{Discovery, Overload, SavesAsLeader, Snapshots};
+use crate::sim::plan::Feature::{Discovery, Disks, Overload, SavesAsLeader, Snapshots};
 use crate::sim::plan::Plan;
 use crate::sim::world::{MachineId, World};
 
@@ -138,5 +140,37 @@ fn a_shutdown_commits_the_logs_that_were_waiting_to_be_proposed() -> Checked {
     world.with(0, |threads, _| threads.shut_down());
     step_until(&mut world, 500, |it| process(it, 0).account().undecided() == 0);
     assert_eq!(process(&world, 0).account().totals.lost, 0);
+    Ok(())
+}
+
+/// A shard on disks whose leader has queued many seconds of logs.
+fn with_long_queue() -> Result<World, Violation> {
+    let mut plan = plan(LOG_US, 1);
+    plan.features.set(Disks, true);
+    (plan.limits.queue_bytes, plan.limits.outbox_bytes) = (1 << 20, 1 << 20);
+    let mut world = serving(plan)?;
+    // The followers keep up, so either could take over.
+    world.machines[1..].iter_mut().for_each(|it| it.defects.log_us = Some(LOG_US / 2));
+    world.run_ms(5_000).map(|()| world)
+}
+
+#[test]
+fn a_leader_with_a_slow_disk_keeps_a_long_queue_until_it_is_short() -> Checked {
+    let mut world = with_long_queue()?;
+    world.machines[0].defects.disk_delay_us = 100_000;
+    step_until(&mut world, 10_000, |it| it.executing(0).is_some_and(|it| it != 0));
+    assert_eq!(status(&world, 0).disk.unwrap().report.state, DiskState::Slow);
+    // The window has a second of logs, and a short queue less than two.
+    assert!(backlog_ms(&world, 0) < 3_000, "{} ms", backlog_ms(&world, 0));
+    assert_eq!(world.count(Count::Lost), 0);
+    Ok(())
+}
+
+#[test]
+fn a_leader_without_space_steps_down_instead_of_committing_a_long_queue() -> Checked {
+    let mut world = with_long_queue()?;
+    world.machines[0].limit_space(Some(8));
+    let ms = step_until(&mut world, 10_000, |it| it.executing(0).is_some_and(|it| it != 0));
+    assert!(ms < 8_000 && backlog_ms(&world, 1) < 2_000, "{ms} ms");
     Ok(())
 }

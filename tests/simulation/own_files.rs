@@ -7,9 +7,13 @@ use crate::script::{process, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::links::{block, disconnect, unblock};
-use crate::sim::operator::{self, import, status::is_zero};
+use crate::sim::operator::{
+    self, import,
+    status::{is_zero, problem},
+};
 use crate::sim::plan::Feature::{Batches, Discovery, Disks, HostFiles, SavesAsLeader, Snapshots};
 use crate::sim::plan::Plan;
+use crate::sim::trace::Detail;
 use crate::sim::world::{MachineId, World};
 
 fn plan() -> Plan {
@@ -220,4 +224,24 @@ fn a_forced_cluster_delivers_uncommitted_entries_only_once_it_is_on_disk() -> Ch
     world.machines[0].defects.is_disk_hung = false;
     world.with(0, |_, _| ());
     world.expect("it delivers them", |it| status(it, 0).delivered >= before.last)
+}
+
+#[test]
+fn a_host_that_declares_no_size_saves_once_its_logs_could_have_outgrown_the_disk() -> Checked {
+    let mut plan = Plan { part_bytes: 100, has_equal_parts: true, ..plan() };
+    (plan.load.gap_us, plan.load.log_bytes, plan.limits.log_disk_bytes) = (20_000, 1_000, 8 << 10);
+    let mut world = World::new(plan, Detail::Nothing);
+    world.machines.iter_mut().for_each(|it| it.storage.disk.segment_bytes = Some(16 << 10));
+    operator::deploy(&mut world)?;
+    world.run_ms(15_000)?;
+    assert!(is_zero(&world, 0) && world.count(Count::Save) == 1, "only the trial at the start");
+    world.cx.plan.part_bytes = 400_000;
+    world.machines.iter_mut().for_each(|it| it.limit_space(Some(32)));
+    world.run_ms(10_000)?;
+    assert!(problem(&world, 0).contains("snapshot"), "{}", problem(&world, 0));
+    let saves = world.count(Count::Save);
+    world.run_ms(60_000)?;
+    assert_eq!(world.count(Count::Save), saves, "no save is repeated in vain");
+    world.machines.iter_mut().for_each(|it| it.limit_space(None));
+    world.expect("the status is 0", |it| is_zero(it, 0))
 }

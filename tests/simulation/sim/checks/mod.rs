@@ -6,6 +6,7 @@
 //! - `databases.rs`, `completeness.rs`, `durability.rs`, `snapshots.rs`, `excuses.rs`: where the data is
 //! - `bank.rs`, `audit.rs`, `floor.rs`, `formats.rs`, `transfers.rs`: the host with a watermark
 //! - `promise.rs`, `core.rs`, `loss.rs`: exit status 0, a working core, and lost data
+//! - `progress.rs`: the status while a leader applies nothing
 //! - `sole_executor.rs`: a shard in which only the designated process executes
 //! - `backlog.rs`: how much a leader commits and accepts during an overload
 //! - `recovery/`: the end of every run
@@ -30,6 +31,7 @@ pub mod log;
 pub mod loss;
 pub mod messages;
 pub mod outputs;
+pub mod progress;
 pub mod promise;
 pub mod reads;
 pub mod recovery;
@@ -156,6 +158,7 @@ pub fn observe(world: &mut World) -> Checked {
     for shard in world.shards() {
         lineages::observe(world, shard)?;
         loss::check(world, shard)?;
+        progress::observe(world, shard)?;
         bank::check_difference_is_reported(world, shard)?;
         // A script may lose whatever it likes.
         if world.now().is_multiple_of(5 * POLL_US) && world.cx.plan.faults_ms > 0 {

@@ -17,6 +17,7 @@ use super::excuses::Exposure;
 use super::exemptions::Exemption;
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
+use crate::sim::faults::growth::without_ballast;
 use crate::sim::host::table::{Effect, Table};
 use crate::sim::plan::Feature;
 use crate::sim::plan::{partition_id, position};
@@ -240,7 +241,8 @@ fn check_snapshot(world: &mut World, id: LifeId, job: Job, manifest: &Manifest) 
     let Some(ledger) = life.threads.host.ledger_mut() else { return Ok(()) };
     for (partition, stream) in manifest.start.streams.iter().enumerate() {
         let part = life.threads.applier.read_part(manifest.id(), partition_id(partition));
-        let table = part.ok().and_then(|it| Table::decode(&it)).unwrap_or(Table::GARBAGE);
+        let table =
+            part.ok().and_then(|it| Table::decode(without_ballast(&it))).unwrap_or(Table::GARBAGE);
         let holds = table.slot == stream.last_slot.0
             && equals_replay(
                 &world.cx.shards[life.shard],

@@ -52,7 +52,12 @@ pub fn with_defect(
 }
 
 pub fn slow_down(world: &mut World, machine: MachineId) -> Struck {
-    let delay_us = world.cx.random.scale(1_000, 800_000);
+    // A vote needs a sync, so one that outlasts the election timeout is a case of its own.
+    let election_us = 1_000 * world.cx.plan.timing.election_ms;
+    let delay_us = match world.cx.random.chance(333) {
+        true => world.cx.random.within(election_us, election_us.max(1_500_000)),
+        false => world.cx.random.scale(1_000, 800_000),
+    };
     with_defect(world, machine, (10, 3_000), move |it, is_on| {
         it.disk_delay_us = delay_us * u64::from(is_on)
     })

@@ -1,6 +1,6 @@
 //! Every fault and every command of the operator. Each seed turns each of them on or off.
 
-use super::{aimed, courses, disks, hosts, links, processes, staging, Struck};
+use super::{aimed, courses, disks, growth, hosts, links, processes, staging, Struck};
 use crate::sim::operator::{self, backup, careless, import, members, moving, rescue, software};
 use crate::sim::plan::Feature::{self, *};
 use crate::sim::table::Set;
@@ -79,7 +79,7 @@ impl Fault {
     fn needs_other_leader(self) -> bool {
         use Fault::*;
         let is_course =
-            matches!(self, Twin | RollBack | OldMembers | Figure8 | Bridge | LoneAdoption);
+            matches!(self, Twin | RollBack | OldMembers | Figure8 | Bridge | LoneAdoption | Growth);
         is_course || matches!(self, Adopt | Replace | MemberChange | Move | Force | Restore)
     }
 }
@@ -180,6 +180,11 @@ table! {
         LoneAdoption "lone-adoption" => often(30, courses::adopt_alone)
             .needs(&[Disks, Snapshots, SmallLog])
             .excludes(&[Watermark, MixedDisks, UndoOnRefusal, SavesAsLeader, FirstRelease, Reckless])
+            .once(),
+        /// The database grows to a third of the disks, during slow saves.
+        Growth "growth" => often(120, growth::outgrow)
+            .needs(&[Disks, Snapshots])
+            .excludes(&[MixedDisks, HostFiles, HeavyLoad, Overload, FewVoters, Reckless])
             .once(),
 
         // A careful operator.

@@ -3,6 +3,7 @@
 //! - `kinds.rs`: the table of all faults. Read this first
 //! - `links.rs`, `processes.rs`, `disks.rs`, `hosts.rs`: faults of one part
 //! - `aimed.rs`, `courses.rs`: faults that wait for a moment, or follow a script
+//! - `growth.rs`: a database that grows on small disks
 //! - `old_members.rs`: copies from before a change of members
 //!
 //! The operator's commands are in the same table, and their code is in `operator/`.
@@ -10,6 +11,7 @@
 pub mod aimed;
 mod courses;
 pub mod disks;
+pub mod growth;
 pub mod hosts;
 mod kinds;
 pub mod links;

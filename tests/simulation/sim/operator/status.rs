@@ -39,6 +39,15 @@ pub fn allows_stop(world: &World, id: MachineId) -> bool {
     verdict::check_stop(&ask(world, machine.shard), std::slice::from_ref(&machine.name)).is_ok()
 }
 
+/// Why the guard does not allow that.
+pub fn refusal_to_stop(world: &World, id: MachineId) -> String {
+    let machine = &world.machines[id];
+    format!(
+        "{:?}",
+        verdict::check_stop(&ask(world, machine.shard), std::slice::from_ref(&machine.name))
+    )
+}
+
 /// The guard allows it, or the status is 0 and reports a tolerance.
 pub fn allows_loss(world: &World, id: MachineId) -> bool {
     let answers = ask(world, world.machines[id].shard);

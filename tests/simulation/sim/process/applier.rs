@@ -18,6 +18,7 @@ use crate::sim::checks::account::Account;
 use crate::sim::checks::floor::{Floor, Use};
 use crate::sim::checks::{ensure, Checked, Violation};
 use crate::sim::coverage::Count;
+use crate::sim::faults::growth;
 use crate::sim::host::bank::database::logged_rows;
 use crate::sim::host::{Contents, Host};
 use crate::sim::plan::{partition_id, position, Feature};
@@ -49,6 +50,8 @@ struct HostJob {
     throttle: Throttle,
     /// The parts as they were when a capture or a live scan began.
     at_start: Vec<Vec<u8>>,
+    /// What a save adds to each part.
+    ballast_bytes: usize,
     holds_workers: bool,
     has_ended: bool,
 }
@@ -432,6 +435,7 @@ impl Applier {
             queued_bytes: 0,
             throttle: Throttle::default(),
             at_start: Vec::new(),
+            ballast_bytes: 0,
             holds_workers: true,
             has_ended: false,
         };
@@ -547,6 +551,7 @@ impl Applier {
             Operation::Hash => cx.count(Count::Hash),
             Operation::Save { mode, is_excused } => {
                 cx.count(Count::Save);
+                it.ballast_bytes = cx.shard().ballast_bytes as usize / self.workers.len();
                 ensure(!host.is_bank_executing(), NO_OVERLAP, || {
                     format!("p{} saves", cx.here.machine)
                 })?;
@@ -586,7 +591,7 @@ impl Applier {
             Operation::Save { is_excused, .. } => host.save(table, is_excused, cx),
             Operation::Load(id) => {
                 let part = self.read_part(id, partition_id(table))?;
-                host.load(table, &part);
+                host.load(table, growth::without_ballast(&part));
                 self.committed.extend(cx.plan.has(Feature::HostFiles).then_some(table));
                 return Ok(part.len());
             }
@@ -595,6 +600,7 @@ impl Applier {
         if it.at_start.get(table).is_some_and(|before| logged_rows(before) != logged_rows(&part)) {
             self.blurred_scans.insert(job);
         }
+        let part = growth::with_ballast(part, it.ballast_bytes);
         let append = |piece| self.store.append(job, partition_id(table), piece);
         part.chunks(10_000).try_for_each(append).map_err(ReadError::Failed)?;
         Ok(part.len())

@@ -14,6 +14,7 @@ use crate::sim::checks::durability::PowerFailures;
 use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::history::History;
 use crate::sim::checks::log::CommittedLog;
+use crate::sim::checks::progress::Standstill;
 use crate::sim::checks::settling::{Phase, SettlingTimes};
 use crate::sim::checks::snapshots::CleanDatabases;
 use crate::sim::checks::transfers::{Part, Transfers};
@@ -70,6 +71,9 @@ pub struct Shard {
     pub table: Arc<MemberTable>,
     /// The name in the files that the operator hands out.
     pub name: Option<Name>,
+    /// What the database has grown by, beyond its tables (`faults/growth.rs`).
+    pub ballast_bytes: u64,
+    pub standstill: Standstill,
     /// The highest level that any replica has applied.
     pub level: Level,
     /// The operator's running command.
@@ -121,6 +125,8 @@ impl Shard {
     pub fn new(plan: &Plan, machines: Vec<MachineId>, table: Arc<MemberTable>) -> Self {
         Self {
             members: machines.clone(),
+            ballast_bytes: 0,
+            standstill: None,
             machines,
             history: History::new(table.clone()),
             table,
