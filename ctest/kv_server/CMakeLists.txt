@@ -130,5 +130,6 @@ set_tests_properties(sqlite_service.an_import_of_300_mb_survives_100_faults PROP
 foreach(disk each_disk a_shared_disk)
   set_tests_properties(kv_server.twenty_times_the_size_of_${disk}_is_written PROPERTIES TIMEOUT 600 COST 90)
 endforeach()
+set_tests_properties(kv_server.a_database_grows_to_a_third_of_its_disks_during_slow_saves PROPERTIES TIMEOUT 900 COST 90)
 # Six replicas under load keep two processors busy.
 set_tests_properties(mako_kv_server.multi_is_strictly_serializable_through_4_faults PROPERTIES PROCESSORS 2)

@@ -18,9 +18,11 @@ def on_disks(directory, new_shard):
     """Creates a shard with default settings, whose replicas take turns on `count` file systems."""
     with ExitStack() as stack:
 
-        def create(mebibytes, count=3, **settings):
+        def create(mebibytes, count=3, root_percent=0, **settings):
             try:
-                disks = [Disk(directory / f"disk{it}", mebibytes) for it in range(count)]
+                disks = [
+                    Disk(directory / f"disk{it}", mebibytes, root_percent) for it in range(count)
+                ]
             except (OSError, CommandError) as error:
                 pytest.skip(f"a loop device needs root: {error}")
             for disk in disks:
@@ -34,6 +36,30 @@ def on_disks(directory, new_shard):
             return shard
 
         yield create
+
+
+@pytest.fixture
+def preload(directory, program):
+    """Lets files in `directory` disturb the syncs of a shard that has not been started."""
+
+    def add_to(shard, *variables):
+        for replica in shard.replicas:
+            replica.slow = directory / f"{replica.name}.slow"
+            replica.failing = directory / f"{replica.name}.failing"
+            replica.command[:0] = [
+                "env",
+                f"LD_PRELOAD={program('KV_FAILING_SYNC')}",
+                f"MAKO_RAFT_TEST_SLOW_SYNC={replica.slow}",
+                f"MAKO_RAFT_TEST_FAILING_SYNC={replica.failing}",
+                *variables,
+            ]
+        return shard
+
+    return add_to
+
+
+def slow_down(replica, milliseconds):
+    replica.slow.write_bytes(bytes(milliseconds))
 
 
 def disk_state(replica):
@@ -82,9 +108,10 @@ def test_twenty_times_the_size_of_a_shared_disk_is_written(on_disks, directory, 
 def outgrow_the_disks(shard, stall_seconds):
     """Every write succeeds, although the database outgrows the space in between."""
     shard.heal()
+    leader, followers = shard.leader(), shard.followers()
+    # A leader that ran out of space just before the others would hand over.
     for replica in shard.replicas:
-        replica.disk.fill(free_mebibytes=64)
-    leader = shard.leader()
+        replica.disk.fill(free_mebibytes=96 if replica is leader else 64)
     first_term, rounds = term(leader), 40
 
     def insert():
@@ -99,7 +126,7 @@ def outgrow_the_disks(shard, stall_seconds):
                     number += 1
 
     def has_warned():
-        return any("the disk is short of space" in it.log.read_text() for it in shard.replicas)
+        return all("the disk is short of space" in it.log.read_text() for it in followers)
 
     with ThreadPoolExecutor() as threads:
         writer = threads.submit(insert)
@@ -114,6 +141,7 @@ def outgrow_the_disks(shard, stall_seconds):
                 replica.disk.free()
         writer.result(timeout=60)
     shard.heal()
+    assert all("clock" not in it.log.read_text() for it in shard.replicas)
     assert (term(leader), len(leader.connect().scan())) == (first_term, 64 * rounds)
 
 
@@ -127,14 +155,100 @@ def test_a_host_that_executes_first_outlasts_its_submit_timeout_on_full_disks(on
     outgrow_the_disks(shard, int(os.environ.get("KV_STALL_SECONDS", "3")))
 
 
+def insert(shard, keys):
+    """Writes at full speed, to whichever replica leads."""
+    requests = [["SET", key, os.urandom(len(VALUE) // 2).hex()] for key in keys]
+
+    def is_written():
+        with suppress(ConnectionError), closing(shard.leader().connect()) as client:
+            client.socket.settimeout(60)
+            return client.pipeline(*requests) == ["OK"] * len(requests)
+        return False
+
+    wait_for("the writes", is_written)
+
+
+@pytest.mark.parametrize("mebibytes", [128, 256, 1024])
+def test_a_database_grows_to_a_third_of_its_disks_during_slow_saves(on_disks, preload, mebibytes):
+    shard = preload(on_disks(mebibytes), "MAKO_RAFT_TEST_ONLY_SNAPSHOTS=1")
+    for replica in shard.replicas:
+        slow_down(replica, 5000)
+    shard.heal()
+    keys = [f"{it:06}" for it in range(mebibytes * MIB // 3 // len(VALUE))]
+    batches = [keys[it : it + 16] for it in range(0, len(keys), 16)]
+    for number, batch in enumerate(batches):
+        if number in (len(batches) // 3, len(batches) * 7 // 8):
+            killed = shard.leader()
+            killed.stop()
+            killed.start()
+        elif number == len(batches) * 3 // 4:
+            with suppress(CommandError):
+                shard.command("transfer", "--to", shard.followers()[0].name, "--timeout", 0)
+        insert(shard, batch)
+
+    def compactions():
+        return [it.log.read_text().count("] compacted the log") for it in shard.replicas]
+
+    before, deadline = compactions(), time.monotonic() + 120
+    while any(now < then + 2 for now, then in zip(compactions(), before, strict=True)):
+        assert time.monotonic() < deadline
+        insert(shard, batches[0])
+    for replica in shard.replicas:
+        replica.slow.unlink()
+    shard.heal()
+    assert len(shard.leader().connect().scan()) == len(keys)
+    assert all("not enough free space" not in it.log.read_text() for it in shard.replicas)
+    shard.command("check")
+
+
+def test_a_small_database_keeps_serving_beside_a_neighbour_that_takes_most_space(on_disks):
+    shard = on_disks(1100)
+    shard.heal()
+    overwrite(shard.leader(), 64)
+    for replica in shard.replicas:
+        replica.disk.fill(free_mebibytes=100)
+    insert(shard, ["key"])
+    overwrite(shard.leader(), 400)
+    shard.heal()
+
+
+def test_the_blocks_that_are_kept_for_root_do_not_count(on_disks):
+    shard = on_disks(256, count=1, root_percent=50)
+    shard.heal()
+    assert shard.leader().status()["replica"]["disk_left"]["bytes"] < 128 * MIB
+
+
+def test_a_lack_of_inodes_counts_as_a_lack_of_space(on_disks):
+    shard = on_disks(64)
+    shard.heal()
+    full, files = shard.followers()[0], []
+    with suppress(OSError):
+        while True:
+            (file := full.disk.path / str(len(files))).touch()
+            files.append(file)
+    leader = shard.leader()
+
+    def is_short():
+        return leader.call("SET", "key", VALUE * 4) and disk_state(full) == "short_of_space"
+
+    wait_for("the judgement", is_short)
+    overwrite(leader, 4)
+    for file in files:
+        file.unlink()
+    shard.heal()
+    shard.command("check")
+
+
 def test_a_full_leader_hands_over_and_stays_running(on_disks):
     shard = on_disks(256)
     shard.heal()
     full = shard.leader()
-    overwrite(full, 20)
+    overwrite(full, 2)
     full.disk.fill(free_mebibytes=1)
     wait_for("the judgement", lambda: disk_state(full) == "short_of_space")
     overwrite(shard.leader(other_than=full), 512)
+    refusal = shard.command("transfer", "--to", full.name, "--timeout", 1, status=3)
+    assert f"{full.name} is short of disk space" in refusal
     full.disk.free()
     shard.heal()
     shard.command("check")
@@ -164,24 +278,60 @@ def test_an_idle_follower_with_a_frozen_disk_does_not_count(on_disks):
     with frozen.disk.frozen():
         wait_for("the judgement", lambda: disk_state(frozen) == "hung")
         assert f"{frozen.name} has a disk that does not finish" in shard.command("status", status=3)
+        assert "does not finish" in shard.command("transfer", "--to", frozen.name, status=1)
         assert "Do not stop" in shard.command("drain", "-P", other.name, "--timeout", 1, status=3)
     shard.heal()
 
 
-def test_a_leader_with_a_slow_disk_hands_over(new_shard, directory, program):
-    shard = new_shard(start=False, preferred_leader="s0p0")
-    for replica in shard.replicas:
-        trigger = f"MAKO_RAFT_TEST_SLOW_SYNC={directory / replica.name}.slow"
-        replica.command[:0] = ["env", f"LD_PRELOAD={program('KV_FAILING_SYNC')}", trigger]
+def test_a_leader_with_a_slow_disk_hands_over(new_shard, preload):
+    shard = preload(new_shard(start=False, preferred_leader="s0p0"))
     shard.heal()
     slow = shard.replicas[0]
     shard.command("transfer", "--to", slow.name)
-    (directory / "p0.slow").touch()
+    slow_down(slow, 200)
     shard.leader(other_than=slow)
     shard.heal()
     status = shard.command("status")
     assert "p0 has a slow disk, where a sync takes 2" in status
     assert "leadership avoids p0" in status
+
+
+def test_a_follower_whose_syncs_outlast_the_election_timeout_elects_a_leader(new_shard, preload):
+    shard = preload(new_shard(start=False, election_ms=None))
+    shard.heal()
+    leader, slow = shard.leader(), shard.followers()[0]
+    slow_down(slow, 700)
+    wait_for("the judgement", lambda: leader.call("INCR", "n") and disk_state(slow) == "slow")
+    shard.command("status", "--wait", 30)
+    leader.stop()
+    insert(shard, ["key"])
+
+
+def test_a_failed_sync_of_a_snapshot_reaches_the_judgement(new_shard, preload):
+    shard = preload(new_shard(start=False), "MAKO_RAFT_TEST_ONLY_SNAPSHOTS=1")
+    shard.heal()
+    failing = shard.followers()[0]
+    failing.failing.touch()
+    shard.command("snapshot", "-P", failing.name, status=1)
+    assert f"{failing.name} has a damaged disk" in shard.command("status", status=3)
+    shard.heal()
+
+
+def test_the_deleted_snapshots_of_an_idle_shard_are_replaced(new_shard):
+    shard = new_shard(log_disk_bytes="1 MiB")
+    shard.heal()
+    shard.leader().call("SET", "kept", "1")
+    shard.compact()
+    shard.heal()
+    for replica in shard.replicas:
+        for part in replica.data.glob("group-0/state-*-p0"):
+            part.unlink(missing_ok=True)
+    wait_for("new files", lambda: all(any(it.data.glob("*/state-*-p0")) for it in shard.replicas))
+    shard.heal()
+    for replica in shard.replicas:
+        replica.stop()
+    shard.heal()
+    assert shard.leader().call("GET", "kept") == b"1"
 
 
 @pytest.mark.parametrize("reader", ["follower", "backup"])
