@@ -84,8 +84,8 @@ pub fn disk_explanation(name: &str, state: DiskState, sync_seconds: Option<f64>)
         DiskState::Hung => explanation(name, Shortfall::HungDisk),
         DiskState::ShortOfSpace => explanation(name, Shortfall::ShortOfSpace),
         DiskState::Damaged => format!(
-            "{name} has a damaged disk, and could not start again. Its log names the file. Check the \
-             disk, and give it an empty data directory; see docs/recovery.md."
+            "{name} has a damaged disk, and may not start again. Its log names the file. Check the \
+             disk and the permissions; see docs/recovery.md."
         ),
         DiskState::Slow => format!(
             "{name} has a slow disk, where a sync takes {}. It still counts, but avoids leadership.",

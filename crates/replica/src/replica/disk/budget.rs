@@ -12,8 +12,8 @@
 //! | the base | votes, control entries, the other files, and segments that are made ahead of time |
 //!
 //! The growth of the database is only an estimate, so it gives way to what a save cannot do
-//! without: a checkpoint, and the rest of a fragmented log. It also gives way to the queue of a
-//! leader that leaves because compaction has not helped.
+//! without: a checkpoint, and the rest of a fragmented log. A leader that leaves because compaction
+//! has not helped keeps only the last snapshot's size and the log's.
 
 use std::collections::VecDeque;
 
@@ -58,6 +58,17 @@ impl SnapshotSizes {
     }
 }
 
+/// How far into the reserve the claimants may go.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Claim {
+    #[default]
+    Allowance,
+    /// See [`Budget::drainable_bytes`].
+    Queue,
+    /// See [`Budget::essential_bytes`].
+    RestOfLog,
+}
+
 /// The space that compaction has to work with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slack {
@@ -85,8 +96,7 @@ pub struct Budget {
     free_before_draft: u64,
     /// The replicas that wait for further logs, in order to save or to leave.
     claimants: Vec<ProcessId>,
-    /// They may use everything that [`Budget::essential_bytes`] allows.
-    is_essential: bool,
+    claim: Claim,
     /// How much of the allowance the current shortage has used, and may use in all.
     spent_bytes: i64,
     granted_bytes: i64,
@@ -136,7 +146,7 @@ impl Budget {
 
     /// Each new claimant may use half of what is left of the allowance. It may hang, and the next
     /// one needs further logs too.
-    pub fn set_claimants(&mut self, claimants: Vec<ProcessId>, is_essential: bool) {
+    pub fn set_claimants(&mut self, claimants: Vec<ProcessId>, claim: Claim) {
         let Some(space) = self.space else { return };
         if self.slack_in(&space) > signed(self.unwritten_bytes) {
             self.renew_allowance();
@@ -146,7 +156,7 @@ impl Budget {
         } else if claimants.iter().any(|it| !self.claimants.contains(it)) {
             self.granted_bytes = self.spent_bytes.midpoint(allowance(&space));
         }
-        (self.claimants, self.is_essential) = (claimants, is_essential);
+        (self.claimants, self.claim) = (claimants, claim);
     }
 
     fn renew_allowance(&mut self) {
@@ -192,6 +202,21 @@ impl Budget {
         // Space is not kept for a snapshot that cannot fit anyway.
         let snapshot = if self.fits_snapshot() { self.unwritten_snapshot(space) } else { 0 };
         self.share(space, usable(space) - base(space) - snapshot)
+    }
+
+    /// The bytes of its queue that a leader may append before it leaves a full disk.
+    pub fn drainable_bytes(&self) -> u64 {
+        let (Some(space), Compaction::Snapshots(_)) = (&self.space, self.compaction) else {
+            return self.essential_bytes();
+        };
+        let left =
+            usable(space) - base(space) - self.unwritten_snapshot(space) - signed(space.log_bytes);
+        // If another program has taken that space, losing the queue would not bring it back.
+        if left < -allowance(space) {
+            self.essential_bytes()
+        } else {
+            self.share(space, left / 2)
+        }
     }
 
     /// Removes the entries of an append from the first one that does not fit. Those that the leader
@@ -274,7 +299,11 @@ impl Budget {
     fn writable_with(&self, granted_bytes: i64) -> u64 {
         let Some(space) = &self.space else { return u64::MAX };
         let granted = (granted_bytes - self.spent_bytes - signed(self.received_bytes)).max(0);
-        let granted = if self.is_essential { u64::MAX } else { granted.unsigned_abs() };
+        let granted = match self.claim {
+            Claim::Allowance => granted.unsigned_abs(),
+            Claim::Queue => self.drainable_bytes(),
+            Claim::RestOfLog => u64::MAX,
+        };
         self.share(space, self.slack_in(space)).max(granted.min(self.essential_bytes()))
     }
 

@@ -32,5 +32,5 @@ mod judgement;
 #[cfg(test)]
 mod tests;
 
-pub use budget::{is_control, Budget, Compaction, Slack, SnapshotSizes};
+pub use budget::{is_control, Budget, Claim, Compaction, Slack, SnapshotSizes};
 pub use judgement::{Judgement, Observation};

@@ -1,6 +1,6 @@
 use raft::eraftpb::Entry;
 
-use super::{Budget, Compaction, Judgement, Observation, SnapshotSizes};
+use super::{Budget, Claim, Compaction, Judgement, Observation, SnapshotSizes};
 use crate::ids::{ProcessId, Time};
 use crate::types::disk::{DiskReadings, DiskReport, DiskState, Probes, Space};
 use crate::types::durable::Write;
@@ -56,6 +56,12 @@ fn the_estimate_gives_way_to_what_a_save_needs_but_the_last_size_does_not() {
 }
 
 #[test]
+fn a_leader_that_leaves_keeps_space_for_the_growth_unless_that_is_gone() {
+    let may_write = |free| budget(space(free, 20), snapshots(8, 0)).drainable_bytes() > 0;
+    assert_eq!([34, 33, 30, 20].map(may_write), [true, false, false, true]);
+}
+
+#[test]
 fn a_draft_takes_the_space_that_was_reserved_for_it() {
     let mut budget = budget(space(23, 0), snapshots(8, 0));
     let slack = budget.slack().unwrap().bytes;
@@ -69,7 +75,7 @@ fn a_draft_takes_the_space_that_was_reserved_for_it() {
 fn each_claimant_leaves_half_of_the_allowance_to_the_next() {
     let (mut budget, mut id) = (budget(space(40, 20), snapshots(8, 0)), 0);
     let mut logs_for = |budget: &mut Budget, claimants: &[u16]| {
-        budget.set_claimants(claimants.iter().map(|&it| ProcessId(it)).collect(), false);
+        budget.set_claimants(claimants.iter().map(|&it| ProcessId(it)).collect(), Claim::Allowance);
         let first = id;
         while budget.writable_bytes() > 0 {
             id += 1;

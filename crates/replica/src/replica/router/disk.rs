@@ -5,7 +5,7 @@ use raft::eraftpb::Message;
 use super::Replica;
 use crate::ids::ProcessId;
 use crate::replica::config::majority_of;
-use crate::replica::disk::{Compaction, Observation, SnapshotSizes};
+use crate::replica::disk::{Claim, Compaction, Observation, SnapshotSizes};
 use crate::replica::host::Impediment;
 use crate::replica::message::PeerMessage;
 use crate::replica::output::{Severity, WaitsFor};
@@ -131,10 +131,13 @@ impl Replica {
             && (self.transfer.is_active()
                 || self.incarnation.is_shutting_down
                 || self.snapshots.successor().is_some());
-        let is_essential = !claimants.is_empty() && awaits_end_of_log
-            || is_leaving && self.impediments().has(Impediment::FailingDisk);
+        let claim = match () {
+            _ if !claimants.is_empty() && awaits_end_of_log => Claim::RestOfLog,
+            _ if is_leaving && self.impediments().has(Impediment::FailingDisk) => Claim::Queue,
+            _ => Claim::Allowance,
+        };
         claimants.extend(is_leaving.then_some(self.config.me));
-        self.budget.set_claimants(claimants, is_essential);
+        self.budget.set_claimants(claimants, claim);
     }
 
     /// Compaction leaves space for a temporary snapshot. If none could fit, the log is all the more
@@ -167,7 +170,7 @@ impl Replica {
     fn abandon_full_disk(&mut self) {
         let is_stranded = self.leads()
             && self.impediments().has(Impediment::FailingDisk)
-            && self.budget.essential_bytes() == 0
+            && self.budget.drainable_bytes() == 0
             && self.outbox.is_settled()
             && !self.outbox.is_queue_empty();
         if is_stranded {
@@ -182,11 +185,11 @@ impl Replica {
     /// The snapshot that the next compaction needs is being saved or fetched, and can fit.
     fn expects_compaction(&self) -> bool {
         let policy = self.policy();
-        let saver = &policy.saver;
-        let is_saving = saver.has_begun()
-            && !(saver.is_stalled(self.now()) || saver.is_stalled_in_callbacks(self.now()));
-        (is_saving || policy.receiver.is_receiving() || policy.sources.saves().next().is_some())
-            && self.compactor.need(policy, self.entries_after()).is_some()
+        let is_under_way = |index| {
+            policy.scheduler.expects_snapshot(index, self.now())
+                || policy.receiver.index() >= Some(index)
+        };
+        self.compactor.need(policy, self.entries_after()).is_some_and(is_under_way)
             && self.budget.fits_snapshot()
     }
 

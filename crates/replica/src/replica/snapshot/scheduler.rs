@@ -95,6 +95,14 @@ impl Scheduler {
         self.unanswered.is_some_and(|(it, at)| it == process && view.ms_since(at) < answer_ms(view))
     }
 
+    /// On the leader: some replica is saving at `index` or later, and has not stalled.
+    pub fn expects_snapshot(&self, index: LogIndex, now: Time) -> bool {
+        self.busy.values().any(|&(work, since)| {
+            work.save.and_then(|it| it.index) >= Some(index)
+                && now.millis_since(since) < STALLED_SAVE_MS
+        })
+    }
+
     /// Returns the replica that should save now, and the ability that it must still have.
     pub fn poll(
         &mut self,

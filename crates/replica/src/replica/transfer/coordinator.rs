@@ -93,7 +93,8 @@ impl Transfer {
             .filter(|it| !self.is_active() && !self.stages.must_wait(it.member, view.now));
         // Nobody has asked for these transfers, so they must not cost more than a crash.
         let is_automatic = view.yields_for_disk || view.reason_to_yield.is_none();
-        let is_harmful = view.has_long_queue && is_automatic && !self.is_requested;
+        let is_requested = self.is_requested && target.map(|it| it.process) == view.preferred;
+        let is_harmful = view.has_long_queue && is_automatic && !is_requested;
         if is_harmful && view.yields_for_disk && view.cannot_serve && target.is_some() {
             let text =
                 "stepping down: the disk here takes no logs, and the queued logs would take \

@@ -239,3 +239,15 @@ fn a_leader_with_a_backlog_yields_only_to_a_follower_that_is_ahead_of_it() {
     report(&mut view.followers[1]).delivered = delivered;
     assert_eq!(first_plan(&view), [Action::Prepare(None)]);
 }
+
+#[test]
+fn a_long_queue_postpones_every_transfer_but_the_one_that_the_operator_has_asked_for() {
+    let (mut transfer, mut view) = (Transfer::default(), View { has_long_queue: true, ..view() });
+    assert_eq!(transfer.plan(&view, None), [Action::Prepare(None)]);
+    transfer.request_committed();
+    assert_eq!(transfer.plan(&view, None), [Action::Prepare(Some(target(2)))]);
+    (view.preferred, view.reason_to_yield, view.yields_for_disk) = (None, Some("slow"), true);
+    assert_eq!(transfer.plan(&view, None), [Action::Prepare(None)]);
+    view.cannot_serve = true;
+    assert_eq!(transfer.plan(&view, None).last(), Some(&Action::StepDown));
+}

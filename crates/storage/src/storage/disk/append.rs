@@ -567,7 +567,7 @@ impl DiskLog {
             let segment = &self.segment;
             segment.file.allocate(bytes).map_err(|e| DiskError::io("reserve space for", &segment.path, e))?;
             self.capacity = bytes;
-            self.lengths.extend(segment.number, bytes);
+            self.lengths.resize(segment.number, bytes);
         }
         Ok(())
     }
@@ -616,8 +616,9 @@ impl DiskLog {
         self.look_at_sealed(true)?;
         let end = self.offset + encoder.bytes();
         self.lengths.forget_before(self.first_segment);
-        let spare_bytes = self.lengths.roll(self.segment.number, end, self.preparer.room_left().segment_bytes());
         let next = self.preparer.take(self.segment.number + 1)?;
+        self.lengths.resize(next.number, next.length()?.min(self.lengths.of(next.number)));
+        let spare_bytes = self.lengths.roll(self.segment.number, end, self.preparer.room_left().segment_bytes());
         encoder.record(self.next_place(end), &Body::mark(Kind::Rolled));
         self.flush(encoder)?;
         self.appender.seek(&*next.file, RECORDS_START).map_err(|e| DiskError::io("read", &next.path, e))?;

@@ -17,6 +17,11 @@ pub(super) fn fitting_bytes(full_bytes: u64, usable_bytes: u64) -> u64 {
     full_bytes.min(1 << (usable_bytes / SEGMENTS_PER_DISK).max(FIRST_BYTES_MIN).ilog2())
 }
 
+/// The length to try if a segment of `bytes` does not fit.
+pub(super) fn halved(bytes: u64) -> u64 {
+    (bytes / 2).max(FIRST_BYTES_MIN).min(bytes)
+}
+
 /// The length of a new log's first segment.
 pub(super) fn first_bytes(full_bytes: u64) -> u64 {
     (full_bytes >> DOUBLINGS).max(FIRST_BYTES_MIN).min(full_bytes)
@@ -70,8 +75,8 @@ impl SegmentLengths {
         self.of(number + 2)
     }
 
-    /// The segment `number` was extended for a record that did not fit.
-    pub fn extend(&mut self, number: u32, bytes: u64) {
+    /// The segment `number` was extended for a record that did not fit, or made shorter for lack of space.
+    pub fn resize(&mut self, number: u32, bytes: u64) {
         self.others.remove(&number);
         self.set(number, bytes);
     }

@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use super::background::Background;
 use super::error::DiskError;
+use super::growth;
 use super::room::{Room, RoomLeft};
 use super::segment::Segment;
 use super::workshop::{EmptySegment, Workshop, FILL_BYTES};
@@ -195,9 +196,7 @@ impl Worker {
     fn run(mut self, requests: &Receiver<Request>) {
         loop {
             if self.room_looked_at.elapsed() >= self.interval() {
-                if self.is_full {
-                    self.advance();
-                }
+                self.retry_if_full();
                 self.look_at_room();
             }
             let timeout = self.interval().saturating_sub(self.room_looked_at.elapsed());
@@ -248,6 +247,17 @@ impl Worker {
                 }
             }
         }
+    }
+
+    /// If compaction has not helped, a shorter segment may fit. A quota could be too small for two full ones.
+    fn retry_if_full(&mut self) {
+        if !self.is_full {
+            return;
+        }
+        if self.room_left.is_overdue() {
+            self.workshop.spare_bytes = growth::halved(self.workshop.spare_bytes);
+        }
+        self.advance();
     }
 
     /// Makes the next segment ready, or writes more zeros to it. Warns once for each segment.

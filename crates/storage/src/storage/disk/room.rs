@@ -103,9 +103,14 @@ impl RoomLeft {
         (SEGMENTS_FEW * self.segment_bytes()).max(self.reserve_bytes.load(Ordering::Relaxed).saturating_add(2 * self.segment_bytes()))
     }
 
+    /// See [`SpaceDemand::is_overdue`].
+    pub(super) fn is_overdue(&self) -> bool {
+        self.is_overdue.load(Ordering::Relaxed)
+    }
+
     /// Below this much, backups give their files up.
     pub(super) fn lease_limit(&self) -> u64 {
-        if self.is_overdue.load(Ordering::Relaxed) { self.spare_limit() } else { SEGMENTS_FEW * self.segment_bytes() }
+        if self.is_overdue() { self.spare_limit() } else { SEGMENTS_FEW * self.segment_bytes() }
     }
 
     /// The free space of the file system, at most a few seconds old.

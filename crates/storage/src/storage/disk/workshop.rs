@@ -54,8 +54,11 @@ impl Workshop {
         let is_reused = self.spares.take(SPARE_NAME)?;
         let file = self.directory.file(SPARE_NAME, OpenMode::CreateIfMissing)?;
         let spare = self.directory.path_of(SPARE_NAME);
-        file.allocate(self.spare_bytes)
-            .map_err(|e| DiskError::io("reserve space for", &spare, e))?;
+        file.allocate(self.spare_bytes).map_err(|error| {
+            // The file keeps whatever space it has got, which a snapshot may need.
+            let _ = self.directory.remove(SPARE_NAME);
+            DiskError::io("reserve space for", &spare, error)
+        })?;
         let salt = u64::from(self.incarnation) << 32 | u64::from(number);
         let block = segment::header_block(number, salt);
         file.write_at(&[IoSlice::new(&block)], 0).map_err(|e| DiskError::io("write", &spare, e))?;

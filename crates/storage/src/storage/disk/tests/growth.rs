@@ -3,6 +3,7 @@
 use super::model::{entries_write, entry, first_write, log_start_write, open_with, options};
 use crate::storage::disk::simulated::SimulatedFiles;
 use crate::storage::disk::{DiskOptions, Prepare};
+use crate::types::disk::SpaceDemand;
 
 const MIB: u64 = 1 << 20;
 
@@ -48,4 +49,31 @@ fn segments_that_end_nearly_empty_do_not_grow() {
         log.append(&[log_start_write(id, 10 * id, 1, Vec::new())]).unwrap();
     }
     assert_eq!(segment_mib(&files), [2]);
+}
+
+/// A quota does not show in the free space.
+#[test]
+fn a_segment_that_cannot_be_allocated_gets_shorter_once_the_writers_have_waited() {
+    let files = SimulatedFiles::new();
+    let options =
+        DiskOptions { segment_bytes: 8 * MIB, prepare: Prepare::InBackground, ..options() };
+    let (_, mut log) = open_with(&files, options.clone()).unwrap();
+    let await_segment = |name: &str| {
+        while !files.paths().iter().any(|path| path.ends_with(name)) {
+            std::thread::yield_now();
+        }
+    };
+    await_segment("segment-0000000002.log");
+    log.room_left().set_demand(SpaceDemand { is_overdue: true, ..SpaceDemand::default() });
+    files.fail_allocation(1);
+    log.append(&[first_write()]).unwrap();
+    for index in 1..=24 {
+        log.append(&[entries_write(index + 1, vec![entry(index, 1, vec![7; 255 << 10])])]).unwrap();
+        if index == 6 {
+            await_segment("segment-0000000003.log");
+        }
+    }
+    drop(log);
+    assert_eq!(segment_mib(&files), [1, 2, 2, 4]);
+    assert_eq!(open_with(&files, options).unwrap().0.unwrap().last_index, 24);
 }
