@@ -100,14 +100,16 @@ finds! {
     a_refusal_that_later_logs_overtake_is_found: RefusalAfterLogs, Bank, 16..116, "refusal,preemption", "";
     a_pause_that_overtakes_queued_logs_is_found: PauseBeforeLogs, Bank, 4..50, "small-buffers,preemption,prefer,snapshot", "";
     a_shutdown_that_overtakes_queued_logs_is_found: RetireBeforeLogs, Bank, 36..136, "shutdown,preemption", "";
-    a_reserve_that_ignores_the_growth_of_the_database_is_found: ReserveIgnoresGrowth, Snapshots, 0..50, "disks,growth", "mixed-disks,host-files,few-voters";
+    a_reserve_that_ignores_the_growth_of_the_database_is_found: ReserveIgnoresGrowth, Snapshots, 4..50, "disks,growth", "mixed-disks,host-files,few-voters";
 }
 
 #[test]
 fn campaigns_that_do_not_wait_for_a_slow_disk_are_found() {
-    find(Bug::ImpatientCampaigns, 2..150, |seed| {
-        let request = Request::new(seed, Profile::Promise);
-        let request = request.tuned("take-away,disks,slow-disk", "overload,heavy-load");
+    let without = "growth,overload,heavy-load,cluster,watermark,few-voters,learners,\
+                   lasting-faults,mixed-disks,unsynced,sole-executor";
+    find(Bug::ImpatientCampaigns, 5..200, |seed| {
+        let request =
+            Request::new(seed, Profile::Durable).tuned("take-away,disks,slow-disk", without);
         run(request, Detail::Nothing).violation.map_or(Ok(()), Err)
     });
 }
