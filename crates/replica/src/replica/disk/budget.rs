@@ -12,8 +12,9 @@
 //! | the base | votes, control entries, the other files, and segments that are made ahead of time |
 //!
 //! The growth of the database is only an estimate, so it gives way to what a save cannot do
-//! without: a checkpoint, and the rest of a fragmented log. A leader that leaves because compaction
-//! has not helped keeps only the last snapshot's size and the log's.
+//! without: a checkpoint, the rest of a fragmented log, and the entries that a download needs. A
+//! leader that leaves because compaction has not helped keeps only the last snapshot's size and the
+//! log's.
 
 use std::collections::VecDeque;
 
@@ -66,7 +67,7 @@ pub enum Claim {
     /// See [`Budget::drainable_bytes`].
     Queue,
     /// See [`Budget::essential_bytes`].
-    RestOfLog,
+    Essential,
 }
 
 /// The space that compaction has to work with.
@@ -145,7 +146,7 @@ impl Budget {
     }
 
     /// Each new claimant may use half of what is left of the allowance. It may hang, and the next
-    /// one needs further logs too.
+    /// one needs further logs too. Each gets at least half a segment, so that no save is prevented.
     pub fn set_claimants(&mut self, claimants: Vec<ProcessId>, claim: Claim) {
         let Some(space) = self.space else { return };
         if self.slack_in(&space) > signed(self.unwritten_bytes) {
@@ -154,7 +155,8 @@ impl Budget {
         if claimants.is_empty() {
             self.granted_bytes = 0;
         } else if claimants.iter().any(|it| !self.claimants.contains(it)) {
-            self.granted_bytes = self.spent_bytes.midpoint(allowance(&space));
+            let left = (allowance(&space) - self.spent_bytes).max(signed(space.segment_bytes));
+            self.granted_bytes = self.spent_bytes + left / 2;
         }
         (self.claimants, self.claim) = (claimants, claim);
     }
@@ -169,7 +171,8 @@ impl Budget {
             let bytes = write.entries.iter().map(cost).sum::<usize>() as u64;
             self.unwritten.push_back((write.id, bytes));
             self.unwritten_bytes += bytes;
-            let slack = self.slack().map_or(i64::MAX, |it| it.bytes.max(0));
+            let slack = self.slack().filter(|_| self.claim == Claim::Allowance);
+            let slack = slack.map_or(i64::MAX, |it| it.bytes.max(0));
             self.spent_bytes += (signed(self.unwritten_bytes) - slack).clamp(0, signed(bytes));
         }
     }
@@ -302,7 +305,7 @@ impl Budget {
         let granted = match self.claim {
             Claim::Allowance => granted.unsigned_abs(),
             Claim::Queue => self.drainable_bytes(),
-            Claim::RestOfLog => u64::MAX,
+            Claim::Essential => u64::MAX,
         };
         self.share(space, self.slack_in(space)).max(granted.min(self.essential_bytes()))
     }

@@ -85,6 +85,7 @@ fn each_claimant_leaves_half_of_the_allowance_to_the_next() {
         id - first
     };
     assert_eq!([&[][..], &[1], &[1], &[1, 2]].map(|it| logs_for(&mut budget, it)), [0, 4, 0, 2]);
+    assert_eq!([3, 4, 5].map(|it| logs_for(&mut budget, &[it])), [1, 1, 1]);
     budget.set_space(space(41, 19));
     assert_eq!(logs_for(&mut budget, &[1, 2]), 4, "a compaction renews it");
 }

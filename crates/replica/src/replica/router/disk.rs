@@ -122,17 +122,22 @@ impl Replica {
             peers.map(|(process, its)| (process, its.saving)).chain([(self.config.me, own)]);
         let waiting = saves.filter(|(_, its)| its.is_some_and(|it| it.index.is_none()));
         let mut claimants = Vec::from_iter(waiting.map(|(process, _)| process));
-        let awaits_end_of_log = match self.leads() {
-            true => self.outbox.has_open_log(),
+        let awaits_end_of_log = match policy.saver.pending() {
+            _ if self.leads() => self.outbox.has_open_log(),
+            _ if head.is_between_logs() => false,
             // A follower that is catching up would pass every point at which it could save.
-            false => !head.is_between_logs() && policy.saver.pending() <= Some(head.applied()),
+            Some(index) => index <= head.applied(),
+            // Another replica's save rarely needs this one for a majority.
+            None => self.judgement.is_space_overdue(),
         };
+        let fetched = policy.receiver.index().is_some_and(|it| it <= head.applied());
+        let awaits_entries = fetched && policy.receiver.last_needed() > Some(head.applied());
         let is_leaving = self.leads()
             && (self.transfer.is_active()
                 || self.incarnation.is_shutting_down
                 || self.snapshots.successor().is_some());
         let claim = match () {
-            _ if !claimants.is_empty() && awaits_end_of_log => Claim::RestOfLog,
+            _ if awaits_entries || !claimants.is_empty() && awaits_end_of_log => Claim::Essential,
             _ if is_leaving && self.impediments().has(Impediment::FailingDisk) => Claim::Queue,
             _ => Claim::Allowance,
         };

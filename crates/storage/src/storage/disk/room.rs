@@ -100,7 +100,12 @@ impl RoomLeft {
 
     /// Below this much free space, no spare segment is kept. Replicas that share the file system could not use it.
     pub(super) fn spare_limit(&self) -> u64 {
-        (SEGMENTS_FEW * self.segment_bytes()).max(self.reserve_bytes.load(Ordering::Relaxed).saturating_add(2 * self.segment_bytes()))
+        (SEGMENTS_FEW * self.segment_bytes()).max(self.reserve_bytes().saturating_add(2 * self.segment_bytes()))
+    }
+
+    /// See [`SpaceDemand::reserve_bytes`].
+    pub(super) fn reserve_bytes(&self) -> u64 {
+        self.reserve_bytes.load(Ordering::Relaxed)
     }
 
     /// See [`SpaceDemand::is_overdue`].

@@ -41,6 +41,11 @@ impl Spares {
         self.room_left.snapshot_limit()
     }
 
+    /// The free space that ordinary logs leave for the next snapshot, beyond that limit.
+    pub fn reserve_bytes(&self) -> u64 {
+        self.room_left.reserve_bytes().saturating_sub(self.snapshot_limit())
+    }
+
     /// Finds the spares of an earlier process. One that is not older than the log belongs to a
     /// directory that was overwritten with an old copy, so its salt could be used again.
     pub(super) fn recover(&self, first_segment: u32) -> Result<(), DiskError> {

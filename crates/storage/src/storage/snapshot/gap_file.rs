@@ -87,6 +87,10 @@ impl GapFile {
         self.span
     }
 
+    pub(super) fn bytes(&self) -> u64 {
+        self.length
+    }
+
     /// The stored entries after `after`, up to the end of their block.
     ///
     /// # Errors

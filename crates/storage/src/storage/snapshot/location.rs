@@ -43,6 +43,14 @@ impl Location {
         }
     }
 
+    /// Fails unless `more` bytes of entries fit after the `stored` ones. Only a newer snapshot lets
+    /// them be removed, so they must leave the reserve, and space for what they add to the database.
+    pub fn check_space_for_gap(&self, more: u64, stored: u64) -> Result<(), String> {
+        let Self::DataDirectory { spares, .. } = self else { return Ok(()) };
+        let needed = (2 * more + stored).saturating_add(spares.reserve_bytes());
+        self.check_space(needed, needed)
+    }
+
     /// Fails unless `more` bytes fit, which bring a snapshot to `total` bytes. Spares and backups
     /// give way first.
     pub fn check_space(&self, more: u64, total: u64) -> Result<(), String> {

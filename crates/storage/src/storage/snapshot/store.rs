@@ -227,8 +227,9 @@ impl SnapshotStore {
             (GapTask::Scan, _) => open(None)?,
             (GapTask::Append(lineage, entries), gap) => {
                 let bytes = entries.iter().map(|entry| entry.data.len() as u64).sum();
-                location.check_space(bytes, bytes)?;
                 let continued = open(gap)?.filter(|gap| gap.is_continued_by(&entries));
+                location
+                    .check_space_for_gap(bytes, continued.as_ref().map_or(0, GapFile::bytes))?;
                 let mut gap =
                     continued.map_or_else(|| GapFile::create(directory), Ok).map_err(describe)?;
                 gap.append(lineage, &entries).map_err(describe)?;

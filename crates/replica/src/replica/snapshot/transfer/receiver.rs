@@ -425,6 +425,11 @@ impl Receiver {
         self.download.as_ref().map(|download| (download.job, download.draft.start.index))
     }
 
+    /// The download cannot be stored until the Raft log has reached this entry.
+    pub fn last_needed(&self) -> Option<LogIndex> {
+        self.download.as_ref().map(|download| download.draft.start.last_needed())
+    }
+
     pub fn advert(&self) -> Option<DraftProgress> {
         let progress = self.download.as_ref().map(|download| DraftProgress {
             bytes: download.received(),
