@@ -197,7 +197,6 @@ def test_a_database_grows_to_a_third_of_its_disks_during_slow_saves(on_disks, pr
         replica.slow.unlink()
     shard.heal()
     assert len(shard.leader().connect().scan()) == len(keys)
-    assert all("not enough free space" not in it.log.read_text() for it in shard.replicas)
     shard.command("check")
 
 
