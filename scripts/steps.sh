@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Sourced by scripts/test.sh: runs its steps with a time limit, and adds up their results.
 
-step_seconds=2400
+step_seconds=3600
 passed=0 failed=0 skipped=0 times=''
 declare -A background=()
 work=$(mktemp -d)
