@@ -18,6 +18,7 @@ const LOG_BYTES: u64 = 64;
 const ON_SMALL_DISK: usize = 2;
 /// A link to the library, because `LD_PRELOAD` takes no path with a space or a colon.
 const PRELOAD: &str = "./failing_sync.so";
+const NO_SPACE: &str = "No space left";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
@@ -138,7 +139,7 @@ impl Soak {
                 fs::remove_file(trigger).unwrap();
             }
             Fault::FullDisk => {
-                self.break_disk(ON_SMALL_DISK, "No space left", |soak| soak.small_disk().fill());
+                self.break_disk(ON_SMALL_DISK, NO_SPACE, |soak| soak.small_disk().fill());
                 self.small_disk().free();
             }
         }
@@ -149,11 +150,13 @@ impl Soak {
         }
     }
 
-    /// The victim must stop with this reason, and another replica must lead. Then it is killed.
+    /// The victim must stop with this reason, unless it notices a full disk in time. Another replica
+    /// must lead, and then the victim is killed.
     fn break_disk(&mut self, victim: usize, reason: &str, apply: impl Fn(&Self)) {
         let offset = self.shard[victim].log().len();
         let is_report = |line: &str| {
             line.split_once("this replica stops ").is_some_and(|(_, rest)| rest.contains(reason))
+                || reason == NO_SPACE && line.contains("the disk is short of space")
         };
         let what = format!("{} to stop with {reason:?}", self.shard[victim].name());
         let mut last_write = Instant::now();
