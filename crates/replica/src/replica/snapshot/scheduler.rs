@@ -62,6 +62,8 @@ pub struct Scheduler {
     unanswered: Option<(ProcessId, Time)>,
     /// The last progress of each busy replica, and when it was first seen.
     busy: BTreeMap<ProcessId, (Work, Time)>,
+    /// The longest of the replicas' last saves.
+    longest_save_ms: u64,
     /// The last time that a replica was saving or replaying.
     last_work: Time,
     /// Since when a replica has been loading, or replaying after a load, without any save.
@@ -80,6 +82,7 @@ impl Scheduler {
             requested: BTreeMap::new(),
             unanswered: None,
             busy: BTreeMap::new(),
+            longest_save_ms: 0,
             last_work: Time(0),
             rebuilding_since: None,
             starved_since: None,
@@ -99,8 +102,12 @@ impl Scheduler {
     pub fn expects_snapshot(&self, index: LogIndex, now: Time) -> bool {
         self.busy.values().any(|&(work, since)| {
             work.save.and_then(|it| it.index) >= Some(index)
-                && now.millis_since(since) < STALLED_SAVE_MS
+                && now.millis_since(since) < self.patience_ms()
         })
+    }
+
+    fn patience_ms(&self) -> u64 {
+        STALLED_SAVE_MS.max(self.longest_save_ms.saturating_mul(2))
     }
 
     /// Returns the replica that should save now, and the ability that it must still have.
@@ -125,12 +132,13 @@ impl Scheduler {
             self.starved_since = Some(starved_since);
         }
 
-        let longest_save_ms = adverts().map(|advert| advert.last_save_ms).max().unwrap_or(0);
-        let patience_ms = STALLED_SAVE_MS.max(longest_save_ms.saturating_mul(2));
+        let patience_ms = self.patience_ms();
         let is_recent = |since: Time, limit_ms: u64| view.ms_since(since) < limit_ms;
         // Compaction also waits for the replay, so that one follower is always ready to lead.
-        // Not for a long rebuild, or the next one would begin with an even older snapshot.
-        let is_rebuild_long = self.rebuilding_since.is_some_and(|at| !is_recent(at, patience_ms));
+        // Not for a long rebuild, or the next one would begin with an even older snapshot. Every
+        // rebuild is too long while the writers wait for space.
+        let is_rebuild_long = view.is_short_of_space
+            || self.rebuilding_since.is_some_and(|at| !is_recent(at, patience_ms));
         let blocks = |&(work, since): &(Work, Time)| {
             let is_awaited = !(is_urgent || work.is_rebuild && is_rebuild_long);
             (work.save.is_some() || work.backlog_after.is_some() && is_awaited)
@@ -146,7 +154,7 @@ impl Scheduler {
             return None;
         }
         let may_rest = !is_urgent && !view.is_short_of_space;
-        if may_rest && is_recent(self.last_work, longest_save_ms.min(REST_MS_MAX))
+        if may_rest && is_recent(self.last_work, self.longest_save_ms.min(REST_MS_MAX))
             || view.is_transferring
         {
             return None;
@@ -201,6 +209,7 @@ impl Scheduler {
 
     fn watch_busy_replicas(&mut self, shard: &Shard<'_>, view: &View) {
         let before = std::mem::take(&mut self.busy);
+        self.longest_save_ms = shard.adverts.iter().map(|it| it.1.last_save_ms).max().unwrap_or(0);
         for (process, advert) in shard.adverts {
             if advert.saving.is_some() || advert.ability == SaveAbility::Later {
                 let work = Work {
