@@ -73,7 +73,7 @@ impl Backfill {
         view.is_durable && self.file == File::Unknown && index < view.entries_after
     }
 
-    /// Returns false if entries are needed that no peer provides.
+    /// Returns false if entries are needed that cannot be had.
     pub fn poll(
         &mut self,
         demand: Demand,
@@ -104,6 +104,10 @@ impl Backfill {
             self.fetcher = None;
             return true;
         };
+        // The gap may not fit on the disk, and a snapshot that was stored meanwhile needs none.
+        if self.backoff.failures() > 0 && demand.stored.is_some_and(|index| !in_gap(&index)) {
+            return false;
+        }
         if self.change.is_none() {
             self.fetcher.take_if(|fetcher| fetcher.taken_through() != reach);
         }

@@ -75,8 +75,8 @@ impl Location {
         };
         match free {
             Some(free) if free < more.saturating_add(reserve) => Err(format!(
-                "not enough free space in {}: {free} bytes are free, the snapshot needs {more} \
-                 more, and {reserve} must stay free; add space or change {setting}",
+                "not enough free space in {}: {free} bytes are free, {more} more are \
+                 needed, and {reserve} must stay free; add space or change {setting}",
                 path.display()
             )),
             _ => Ok(()),

@@ -227,14 +227,14 @@ impl Snapshots {
         self.recovery.set_waiting(self.policy(host).awaits_save(view), view);
 
         if !self.poll_entries(view) && self.loader.is_active() {
-            let reason = "no replica provides the entries after the snapshot";
+            let reason = "the entries after the snapshot are not available";
             self.loader.fail(reason, Cost::None, view, &mut self.out);
             self.backfill.stop_fetching();
             self.recovery.entries_failed(view);
         }
     }
 
-    /// Gets the entries between the snapshot and the Raft log. Returns false if no peer has them.
+    /// Gets the entries between the snapshot and the Raft log. Returns false if they cannot be had.
     fn poll_entries(&mut self, view: &View) -> bool {
         if view.is_durable {
             let needed_after = view.cursor.or(self.loader.installing());
