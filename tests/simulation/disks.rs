@@ -15,8 +15,9 @@ use crate::sim::faults::growth::{await_compactions, grow};
 use crate::sim::faults::hosts::replay_wrongly;
 use crate::sim::faults::links::{around, block, unblock};
 use crate::sim::faults::processes::shut_down;
+use crate::sim::host::bank::Activity;
 use crate::sim::operator::{self, status as verdict};
-use crate::sim::plan::Feature::{Disks, Preemption, SavesAsLeader, Snapshots};
+use crate::sim::plan::Feature::{Cluster, Disks, Preemption, SavesAsLeader, Snapshots, Undo};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::disk::Damage;
@@ -103,6 +104,43 @@ fn a_leader_that_leaves_with_a_full_queue_keeps_the_space_of_its_snapshot() -> C
         assert!(shuts_down || world.poll(30_000, |it| it.executing(0) > Some(0))?);
     }
     Ok(())
+}
+
+#[test]
+fn a_cluster_drops_held_logs_if_the_logs_that_would_release_them_do_not_fit() -> Checked {
+    for seed in 0..2 {
+        let features = bank(seed, &[Disks, Cluster, Undo]).features;
+        let mut plan = Plan { features, shards: 2, cross_permille: 700, ..busy_bank(seed) };
+        (plan.limits.queue_bytes, plan.limits.outbox_bytes) = (4 << 20, 4 << 20);
+        let mut world = deployed(plan)?;
+        let members = world.members(1);
+        limit_space(&mut world, &members, Some(64));
+        world.cx.shards[1].activities[0] = Activity::Stalled;
+        assert!(world.poll(30_000, |it| status(it, members[0]).waits_for != WaitsFor::Nothing)?);
+        world.run_ms(4_000)?;
+        world.cx.shards[1].activities[0] = Activity::Busy;
+        world.cx.plan.load.gap_us *= 5;
+        await_compactions(&mut world, 1)?;
+        assert_eq!(world.count(Count::LateStop), 1, "seed {seed}");
+        limit_space(&mut world, &members, None);
+        finish(&mut world)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_follower_whose_disk_is_filled_by_held_logs_is_rebuilt() -> Checked {
+    let mut world = deployed(busy_bank(0))?;
+    limit_space(&mut world, &[2], Some(32));
+    world.cx.shards[0].activities[0] = Activity::Stalled;
+    assert!(world.poll(30_000, |it| disk_state(it, 2) == DiskState::ShortOfSpace)?);
+    world.run_ms(2_000)?;
+    world.cx.shards[0].activities.fill(Activity::Idle);
+    assert!(world.poll(15_000, |it| verdict::is_zero(it, 0))?, "{}", world.summary());
+    // The entries after its first snapshot do not fit either, so it loads a second.
+    assert_eq!((world.count(Count::Load), status(&world, 0).term.0), (2, 1));
+    world.cx.shards[0].activities.fill(Activity::Busy);
+    finish(&mut world)
 }
 
 #[test]

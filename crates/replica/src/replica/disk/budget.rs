@@ -12,9 +12,9 @@
 //! | the base | votes, control entries, the other files, and segments that are made ahead of time |
 //!
 //! The growth of the database is only an estimate, so it gives way to what a save cannot do
-//! without: a checkpoint, the rest of a fragmented log, and the entries that a download needs. A
-//! leader that leaves because compaction has not helped keeps only the last snapshot's size and the
-//! log's.
+//! without: a checkpoint, the rest of a fragmented log, and the entries that a download or a
+//! takeover needs. A leader that leaves because compaction has not helped keeps only the last
+//! snapshot's size and the log's.
 
 use std::collections::VecDeque;
 
@@ -64,6 +64,8 @@ impl SnapshotSizes {
 pub enum Claim {
     #[default]
     Allowance,
+    /// The same, but a leader may complete its fragmented logs as if they were essential.
+    OpenLogs,
     /// See [`Budget::drainable_bytes`].
     Queue,
     /// See [`Budget::essential_bytes`].
@@ -161,6 +163,10 @@ impl Budget {
         (self.claimants, self.claim) = (claimants, claim);
     }
 
+    pub fn claim(&self) -> Claim {
+        self.claim
+    }
+
     fn renew_allowance(&mut self) {
         self.spent_bytes = 0;
         self.claimants.clear();
@@ -171,7 +177,8 @@ impl Budget {
             let bytes = write.entries.iter().map(cost).sum::<usize>() as u64;
             self.unwritten.push_back((write.id, bytes));
             self.unwritten_bytes += bytes;
-            let slack = self.slack().filter(|_| self.claim == Claim::Allowance);
+            let slack =
+                self.slack().filter(|_| matches!(self.claim, Claim::Allowance | Claim::OpenLogs));
             let slack = slack.map_or(i64::MAX, |it| it.bytes.max(0));
             self.spent_bytes += (signed(self.unwritten_bytes) - slack).clamp(0, signed(bytes));
         }
@@ -259,6 +266,15 @@ impl Budget {
             .is_none_or(|it| usable(it) - base(it) / 2 >= self.unwritten_snapshot(it))
     }
 
+    /// The shortage would end with the log, and no other program has taken the snapshot's space.
+    pub fn is_filled_by_log(&self) -> bool {
+        let (Some(space), Compaction::Snapshots(sizes)) = (&self.space, self.compaction) else {
+            return false;
+        };
+        let without_log = usable(space) + signed(space.log_bytes) - self.margin(space);
+        self.fits_snapshot() && without_log > sizes.next()
+    }
+
     /// What ordinary logs leave free.
     pub fn reserve_bytes(&self) -> u64 {
         let Some(space) = &self.space else { return 0 };
@@ -303,7 +319,7 @@ impl Budget {
         let Some(space) = &self.space else { return u64::MAX };
         let granted = (granted_bytes - self.spent_bytes - signed(self.received_bytes)).max(0);
         let granted = match self.claim {
-            Claim::Allowance => granted.unsigned_abs(),
+            Claim::Allowance | Claim::OpenLogs => granted.unsigned_abs(),
             Claim::Queue => self.drainable_bytes(),
             Claim::Essential => u64::MAX,
         };

@@ -235,7 +235,7 @@ impl Outbox {
     }
 
     /// Takes chunks to propose in `term`, one partition after the other, until about `bytes` are taken; at least one, unless
-    /// an open log has to be closed first.
+    /// an open log has to be closed first. If `bytes` is 0, it takes only the next fragment of an open log.
     pub fn take(&mut self, term: Term, bytes: usize) -> Vec<Chunk> {
         self.restart_broken_logs(term);
         self.is_closing_logs = self.is_closing_logs && self.has_open_log();
@@ -248,7 +248,7 @@ impl Outbox {
             for &partition in order.clone() {
                 let queue = self.queues.get_mut(&partition).expect("from the same map");
                 let opens_a_log = |chunk: &Chunk| matches!(chunk.part, ChunkPart::Fragment { first: true, .. });
-                if !queue.is_ready() || self.is_closing_logs && queue.chunks.front().is_some_and(opens_a_log) {
+                if !queue.is_ready() || bytes == 0 && queue.begun.is_empty() || self.is_closing_logs && queue.chunks.front().is_some_and(opens_a_log) {
                     continue;
                 }
                 let Some(mut chunk) = queue.chunks.pop_front() else { continue };
@@ -460,6 +460,20 @@ mod tests {
         assert_eq!(again.len(), 3, "all fragments, not only the rest");
         let released: usize = again.iter().map(|c| c.queued_bytes).sum();
         assert!(released < 4 + 4 + 2 + 5, "the first fragment's bytes are not released twice");
+    }
+
+    #[test]
+    fn without_space_only_an_open_log_continues() {
+        let mut outbox = Outbox::new(&[P, Q]);
+        fragments(HERE, P, &[7; 6], 4).for_each(|c| outbox.push(c));
+        outbox.push(log(Q, b"waits"));
+        let mut propose = |bytes, index| {
+            let chunk = outbox.take(Term(1), bytes).pop()?;
+            let partition = chunk.partition;
+            outbox.proposed(chunk, LogIndex(index), Term(1));
+            Some(partition)
+        };
+        assert_eq!([propose(1, 1), propose(0, 2), propose(0, 3)], [Some(P), Some(P), None]);
     }
 
     #[test]

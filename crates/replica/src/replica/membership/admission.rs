@@ -205,10 +205,12 @@ fn unaware_members(Leader { node, view, .. }: &Leader) -> Vec<(ProcessId, Member
 /// A leader without a database gives one only to members that have nothing to lose, because the
 /// others may have what it lacks. A learner keeps its log during a change, because its promotion
 /// was judged by where that log begins. `can_recover`: the process has a snapshot that its log
-/// continues, so it is about to have a database even if it is a witness.
+/// continues, so it is about to have a database even if it is a witness. `rebuilt` gets one although
+/// this log has its entries.
 pub fn due_log_starts(
     Leader { node, view, .. }: &Leader,
     can_recover: impl Fn(ProcessId) -> bool,
+    rebuilt: Option<ProcessId>,
 ) -> BTreeSet<MemberId> {
     let has_nothing_to_lose = |process: ProcessId, peer: &Peer| {
         let is_witness = |its: &Standing| its.is_witness && !can_recover(process);
@@ -221,8 +223,11 @@ pub fn due_log_starts(
     };
     let peers = view.peers.connected().filter(|_| node.level() >= Level::LOG_STARTS);
     let peers = peers.filter(|&(it, peer)| view.has_database || has_nothing_to_lose(it, peer));
-    let members = peers.filter_map(|(_, peer)| peer.member_in(node.lineage().id));
-    members.filter(|&member| node.has_outrun(member) && may_restart(member)).collect()
+    let due = peers.filter_map(|(process, peer)| {
+        let member = peer.member_in(node.lineage().id)?;
+        (node.has_outrun(member) || rebuilt == Some(process)).then_some(member)
+    });
+    due.filter(|&member| may_restart(member)).collect()
 }
 
 /// With `newcomer` as a voter, how many more voters would have to keep up for commits to continue.

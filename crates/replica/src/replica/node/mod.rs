@@ -960,11 +960,27 @@ impl Node {
         self.progress(member).is_some_and(|p| p.next_idx < first)
     }
 
-    /// Gives `start` to those of `members` that need entries from before this leader's log.
+    /// Whether the next append for `member` follows the entry at `index`, or a later one.
+    pub fn has_sent(&self, member: MemberId, index: LogIndex) -> bool {
+        self.progress(member).is_some_and(|p| p.next_idx > index.0)
+    }
+
+    /// Gives `start` to `members`.
     pub fn offer_start(&mut self, start: LogStart, members: BTreeSet<MemberId>) {
-        let ids: BTreeSet<u64> = members.into_iter().map(MemberId::get).collect();
-        self.raw.mut_store().offer(start, ids.clone());
-        ids.into_iter().for_each(|id| self.raw.raft.send_append(id));
+        let index = start.index.0;
+        self.raw.mut_store().offer(start, members.iter().map(|member| member.get()).collect());
+        for member in members {
+            // raft-rs sends one to a member that could follow this log only if that has asked for it.
+            let (id, asks) = (member.get(), !self.has_outrun(member));
+            if let Some(progress) = self.raw.raft.mut_prs().get_mut(id).filter(|_| asks) {
+                progress.become_probe();
+                progress.pending_request_snapshot = index;
+            }
+            self.raw.raft.send_append(id);
+            if let Some(progress) = self.raw.raft.mut_prs().get_mut(id) {
+                progress.pending_request_snapshot = 0;
+            }
+        }
         // The reasons for the offer may not hold when raft-rs next asks, so the caller repeats it.
         self.raw.mut_store().withdraw_offer();
     }

@@ -5,10 +5,9 @@ use raft::eraftpb::Message;
 use super::Replica;
 use crate::ids::ProcessId;
 use crate::replica::config::majority_of;
-use crate::replica::disk::{Claim, Compaction, Observation, SnapshotSizes};
-use crate::replica::host::Impediment;
+use crate::replica::disk::{Compaction, Observation, SnapshotSizes};
 use crate::replica::message::PeerMessage;
-use crate::replica::output::{Severity, WaitsFor};
+use crate::replica::output::WaitsFor;
 use crate::replica::snapshot::Fit;
 use crate::types::disk::{DiskReadings, DiskReport, DiskState, DiskStatus, SpaceDemand};
 
@@ -107,42 +106,7 @@ impl Replica {
             }
         }
         self.abandon_full_disk();
-    }
-
-    /// Tells the budget who waits for further logs.
-    fn grant_allowance(&mut self) {
-        let (policy, head) = (self.policy(), self.dispatcher.head());
-        // No further log helps a save that cannot reach its entry, or waits for its own backlog. A
-        // replica that the others have outrun needs its space for its own save.
-        let is_outrun = policy.sources.newest() > Some(head.applied());
-        let peers =
-            policy.sources.reliable().filter(|(_, its)| its.backlog_after.is_none() && !is_outrun);
-        let own = policy.saver.advert().filter(|_| !self.dispatcher.backlog().is_active());
-        let saves =
-            peers.map(|(process, its)| (process, its.saving)).chain([(self.config.me, own)]);
-        let waiting = saves.filter(|(_, its)| its.is_some_and(|it| it.index.is_none()));
-        let mut claimants = Vec::from_iter(waiting.map(|(process, _)| process));
-        let awaits_end_of_log = match policy.saver.pending() {
-            _ if self.leads() => self.outbox.has_open_log(),
-            _ if head.is_between_logs() => false,
-            // A follower that is catching up would pass every point at which it could save.
-            Some(index) => index <= head.applied(),
-            // Another replica's save rarely needs this one for a majority.
-            None => self.judgement.is_space_overdue(),
-        };
-        let fetched = policy.receiver.index().is_some_and(|it| it <= head.applied());
-        let awaits_entries = fetched && policy.receiver.last_needed() > Some(head.applied());
-        let is_leaving = self.leads()
-            && (self.transfer.is_active()
-                || self.incarnation.is_shutting_down
-                || self.snapshots.successor().is_some());
-        let claim = match () {
-            _ if awaits_entries || !claimants.is_empty() && awaits_end_of_log => Claim::Essential,
-            _ if is_leaving && self.impediments().has(Impediment::FailingDisk) => Claim::Queue,
-            _ => Claim::Allowance,
-        };
-        claimants.extend(is_leaving.then_some(self.config.me));
-        self.budget.set_claimants(claimants, claim);
+        self.abandon_held_logs();
     }
 
     /// Compaction leaves space for a temporary snapshot. If none could fit, the log is all the more
@@ -168,22 +132,6 @@ impl Replica {
                  neither be backed up nor rebuild another; add space"
             );
             self.warn("snapshot space", text);
-        }
-    }
-
-    /// A transfer needs the accepted logs to be committed. If they do not fit, only an election helps.
-    fn abandon_full_disk(&mut self) {
-        let is_stranded = self.leads()
-            && self.impediments().has(Impediment::FailingDisk)
-            && self.budget.drainable_bytes() == 0
-            && self.outbox.is_settled()
-            && !self.outbox.is_queue_empty();
-        if is_stranded {
-            let text =
-                "stepping down: the disk has no space for the accepted logs, and a majority \
-                        of the voters has";
-            self.log(Severity::Warning, text);
-            self.step_down();
         }
     }
 

@@ -362,8 +362,10 @@ impl Replica {
 
     fn offer_log_starts(&mut self) {
         let can_recover = |it| self.snapshots.sources().get(it).is_some_and(serves_snapshot);
-        let due =
-            self.as_leader().map(|(leader, _)| admission::due_log_starts(&leader, can_recover));
+        let rebuilt = self.follower_to_rebuild();
+        let due = self
+            .as_leader()
+            .map(|(leader, _)| admission::due_log_starts(&leader, can_recover, rebuilt));
         let Some(members) = due.filter(|members| !members.is_empty()) else { return };
         let (Some(start), Some(node), Some(leading)) =
             (self.log_start(), self.phase.node_mut(), &mut self.leading)
@@ -380,6 +382,13 @@ impl Replica {
         }
         node.offer_start(start, members);
         self.checks.log_start_sent();
+        if let Some(process) = rebuilt {
+            let text = format!(
+                "rebuilding {process} from a snapshot, because its disk has no space for the logs \
+                 that its own save needs; add space there"
+            );
+            self.remind("retention", "rebuilt", Severity::Warning, text);
+        }
     }
 
     /// Called on each tick of a member.

@@ -14,6 +14,7 @@
 //! - `cluster.rs`: the reports, openings and releases of a shard in a cluster
 //! - `health.rs`: stalls of this replica's own disk, callbacks and links
 //! - `disk.rs`: the judgement of the disk, and the space for the Raft log
+//! - `shortage.rs`: the ways out if that space has run short
 //! - `readiness.rs`: whether it would count, by its own judgement
 //! - `lineage.rs`: how this process joins and leaves a lineage
 //! - `histories.rs`: members of that lineage with another history
@@ -59,6 +60,7 @@ mod memory;
 mod pressure;
 mod readiness;
 mod replay;
+mod shortage;
 mod snapshots;
 mod turn;
 

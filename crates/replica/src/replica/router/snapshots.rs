@@ -275,6 +275,7 @@ impl Replica {
             is_short_of_space: self.space_wait().is_some(),
             is_nearly_full: self.compactor.is_nearly_full(),
             is_space_overdue: self.judgement.is_space_overdue(),
+            is_filled_by_log: self.is_filled_by_log(),
             will_drop_entries: self.will_drop_entries(),
         }
     }

@@ -159,7 +159,7 @@ impl Replica {
         let has_space = !memory.is_full() || may_use_reserve() && memory.has_reserve();
         node.is_leader()
             && has_space
-            && self.budget.writable_bytes() > proposed_bytes as u64
+            && self.proposable_bytes() > proposed_bytes as u64
             && leading.pacing.allows(node.last_index(), |learner| node.matched(learner))
             && self.host.is_announced()
             && !self.transfer.has_called()
@@ -170,7 +170,7 @@ impl Replica {
     fn propose_queued(&mut self) {
         let mut proposed_bytes = 0;
         while self.may_propose(proposed_bytes) && self.outbox.has_proposals() {
-            let writable = self.budget.writable_bytes() - proposed_bytes as u64;
+            let writable = self.budget.writable_bytes().saturating_sub(proposed_bytes as u64);
             let bytes = writable.min(self.config.limits.proposal_bytes() as u64) as usize;
             let Some(node) = self.phase.node_mut() else { return };
             let term = node.term();

@@ -110,6 +110,8 @@ pub struct View {
     pub is_nearly_full: bool,
     /// Its own shortage has outlasted a routine compaction, so no peer should keep entries for it.
     pub is_space_overdue: bool,
+    /// Only a log start can end that shortage.
+    pub is_filled_by_log: bool,
     /// The log in memory is about to lose entries, so a replica may soon need a snapshot.
     pub will_drop_entries: bool,
 }

@@ -79,6 +79,7 @@ pub(super) use coordinator::Snapshots;
 pub(super) use expected_size::Fit;
 pub(super) use laggards::Laggard;
 pub(super) use policy::Policy;
+pub(super) use recovery::lacks_database;
 pub(super) use restart::Restart;
 pub(super) use sources::{partners, serves_snapshot, Sources};
 pub(super) use status::{gap_notice, report};

@@ -29,7 +29,7 @@ pub struct Recovery {
     unobtainable_through: LogIndex,
 }
 
-fn lacks_database(state: DatabaseState) -> bool {
+pub fn lacks_database(state: DatabaseState) -> bool {
     matches!(state, DatabaseState::Missing | DatabaseState::Loading)
 }
 

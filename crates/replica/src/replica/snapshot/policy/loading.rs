@@ -188,7 +188,11 @@ impl Policy<'_> {
         Some(Need { index, is_urgent: urgent.is_some() })
     }
 
+    /// A need beyond the Raft log asks the leader for a log start.
     pub(super) fn need(&self, view: &View) -> Option<Need> {
+        if view.is_filled_by_log && !view.is_leader() {
+            return Some(Need { index: LogIndex(view.last_index.0 + 1), is_urgent: false });
+        }
         let oldest = || self.oldest_usable(view).max(self.oldest_obtainable(view));
         let is_offered = || self.offers(view).any(|id| id.index >= oldest());
         let is_met =
