@@ -52,9 +52,9 @@ pub use registration::{
     register_database, register_election, register_log, register_outcome, register_pause, set_on_step_down, set_persisted,
     set_save_mode,
 };
-pub(crate) use crate::shard::status::text::count_dropped_message;
+pub(crate) use crate::shard::status::sample::count_dropped_message;
 #[doc(hidden)]
-pub use crate::shard::status::{self, text::report};
+pub use crate::shard::status;
 #[doc(hidden)]
 pub use crate::shard::certificates;
 pub use stats::{counters, has_complete_database, outstanding, partitions, worker_info_stats};

@@ -1,8 +1,8 @@
 //! Counters, and the line that shows them.
 
 use crate::runtime::{NoAnswer, PartitionCounters};
-use crate::shard::status::sample::Sample;
-use crate::shard::status::text::{dropped_messages, partition_line};
+use crate::shard::report::{Partition, Role};
+use crate::shard::status::sample::{dropped_messages, PartitionSample, Sample};
 
 use super::{directory, lifecycle, HelperError};
 
@@ -62,6 +62,25 @@ pub fn worker_info_stats(partitions: usize) {
         log::info!("{}", partition_line(partition, &sample));
     }
     say_refused_elsewhere();
+}
+
+fn partition_line(partition: &PartitionSample, sample: &Sample<'_>) -> String {
+    let (counters, unreplayed) = (&partition.counters, partition.unreplayed_logs);
+    let Partition { submitted, refused, lost, outstanding, queued_bytes, .. } = counters;
+    let group = sample.groups.as_ref().map(|all| all.iter().find(|it| it.id == partition.group));
+    let (role, term) = match group {
+        Ok(Some(group)) => (group.status.role_kind.as_str(), group.status.term.to_string()),
+        Ok(None) | Err(NoAnswer::Ended) => (Role::Stopped.as_str(), "0".to_owned()),
+        Err(_) => ("unknown", "unknown".to_owned()),
+    };
+    let leader = partition.leader.map_or("unknown", |process| sample.name(process));
+    format!(
+        "partition {}: role {role}, term {term}, leader {leader}, submitted {submitted}, committed {}, delivered {}, \
+         outstanding {outstanding}, queued {queued_bytes} B, refused {refused}, lost {lost}, un-replayed {unreplayed}",
+        counters.partition,
+        counters.committed_slot,
+        counters.delivered_slot,
+    )
 }
 
 /// What is in no partition's counters.

@@ -166,11 +166,6 @@ impl Runtime {
     pub fn room_left(&self) -> Option<&RoomLeft> {
         self.writers.first().map(|writer| writer.room_left())
     }
-
-    /// The group's writes that are not on disk yet. `None` for a Raft log in memory.
-    pub fn unwritten(&self, group: GroupId) -> Option<u64> {
-        self.writers.iter().find(|writer| writer.group() == group).map(|writer| writer.unwritten())
-    }
 }
 
 /// Requests to the event loop. An answer arrives after the request has taken effect.

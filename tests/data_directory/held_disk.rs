@@ -11,6 +11,7 @@ use harness::lines::{with_lines, LINES};
 use harness::wait::eventually;
 use harness::SOON;
 use mako_raft::runtime::{NoAnswer, NotRestored};
+use mako_raft::shard::report::{Report, Role};
 use mako_raft::storage::disk::simulated::SimulatedFiles;
 use mako_raft::{config, helper};
 
@@ -26,10 +27,10 @@ fn lead(files: &SimulatedFiles) -> Node {
 }
 
 /// What the status endpoint would say, with the names of a file.
-fn report(node: &Node) -> String {
+fn report(node: &Node) -> Report {
     let shard = library::Shard::new(1, "");
     let configuration = config::load(&shard.arguments(), &|_| None).unwrap();
-    helper::report(&node.runtime, &configuration.topology)
+    helper::status::report_of_runtime(&node.runtime, &configuration)
 }
 
 #[test]
@@ -58,20 +59,9 @@ fn a_write_that_holds_the_event_loop_is_shown_while_it_lasts_and_said_when_it_is
             std::thread::yield_now();
         }
         let shown = report(&node);
-        assert!(
-            shown.contains("\nthe event loop does not answer; check for a blocked disk"),
-            "{shown}"
-        );
-        assert!(
-            shown.contains(
-                "\npartition 0: role unknown, term unknown, leader localhost, submitted "
-            ),
-            "{shown}"
-        );
-        assert!(
-            shown.contains("outstanding 1"),
-            "what needs no answer is shown all the same: {shown}"
-        );
+        let reason = shown.reason.unwrap();
+        assert!(reason.starts_with("the event loop does not answer; check for a blocked disk"));
+        assert_eq!(shown.partitions[0].outstanding, 1, "what needs no answer is shown");
         assert_eq!(node.runtime.restore_alone(), Err(NotRestored::NoAnswer(NoAnswer::Late)));
         release.send(()).unwrap();
         let line = LINES.wait(log::Level::Warn, "a write took ", 1).remove(0);
@@ -80,7 +70,7 @@ fn a_write_that_holds_the_event_loop_is_shown_while_it_lasts_and_said_when_it_is
         assert!(took_ms >= 5_000 && line.contains("check the disk of raft.data_dir"), "{line}");
         port.wait_idle();
         let shown = report(&node);
-        assert!(shown.contains("role leader") && !shown.contains("does not answer"), "{shown}");
+        assert!(shown.live && shown.replica.is_some_and(|it| it.role == Role::Leader));
         node.kill();
     });
 }
@@ -97,8 +87,7 @@ fn a_sync_that_fails_is_shown_as_what_stopped_the_replica() {
         port.wait_settled(ticket, Instant::now() + SOON);
         let reason = node.runtime.failure().expect("the log was not delivered");
         assert!(reason.contains("durable log: sync"), "{reason}");
-        let shown = report(&node);
-        assert!(shown.contains(&format!("\nstopped itself: {reason}\n")), "{shown}");
+        assert_eq!(report(&node).reason, Some(format!("stopped itself: {reason}")));
         node.kill();
     });
 }

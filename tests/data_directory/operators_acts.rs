@@ -57,7 +57,7 @@ fn assert_stopped_for_its_directory(shard: &Shard, what: &str) {
         ],
     );
     let reason = line.split_once("until it is restarted: ").expect("a reason").1;
-    assert_shows(&shard.status(), &[&format!("\nstopped itself: {reason}\n")]);
+    assert_eq!(shard.status().reason, Some(format!("stopped itself: {reason}")));
     assert!(helper::submit(b"late", 0).is_err());
     assert_eq!(helper::shutdown(), Ok(()));
     assert_eq!(LINES.now(log::Level::Error, "").len(), 1, "nothing else went wrong");

@@ -1,12 +1,13 @@
 //! The library as a host uses it: a configuration file, registrations, `setup`, `setup2`. A process
 //! has one library, so each test that calls it has a process to itself.
 
-use std::io::Read;
+use std::io::{self, Write as _};
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver, Sender};
 
 use mako_raft::helper::{self, CallbackRole, HelperError};
+use mako_raft::shard::report::Report;
 
 use super::address::own_address;
 use super::child::in_a_process;
@@ -114,14 +115,17 @@ impl Shard {
     }
 
     /// What the status endpoint says, where the shard [`SHOWS_STATUS`].
-    pub fn status(&self) -> String {
-        let mut text = String::new();
-        let mut client = TcpStream::connect((self.host.as_str(), STATUS_PORT)).expect("it listens");
-        // The end of input asks for the text at once.
-        client.shutdown(std::net::Shutdown::Write).expect("it is connected");
-        client.read_to_string(&mut text).expect("text");
-        text
+    pub fn status(&self) -> Report {
+        status_at(&self.host)
     }
+}
+
+/// What the status endpoint at this address says.
+pub fn status_at(host: &str) -> Report {
+    let mut client = TcpStream::connect((host, STATUS_PORT)).expect("it listens");
+    client.write_all(b"GET /status HTTP/1.0\r\n\r\n").expect("it is connected");
+    let text = io::read_to_string(client).expect("text");
+    serde_json::from_str(text.split_once("\r\n\r\n").expect("HTTP").1).expect("a status")
 }
 
 /// Who was called, for which partition and slot, with which log.

@@ -1,8 +1,7 @@
 //! The fate of every log, in counters, outcomes and the status endpoint.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{mpsc, Arc, Mutex};
 
@@ -174,22 +173,10 @@ fn the_status_endpoint_tells_the_counters_to_whoever_connects() {
         calls.recv_timeout(SOON).unwrap();
         assert_eq!(helper::wait_for_submit(1), Ok(()));
         for _ in 0..40 {
-            let mut client = TcpStream::connect((shard.host.as_str(), STATUS_PORT)).unwrap();
-            client.write_all(b"GET /text HTTP/1.0\r\n\r\n").unwrap();
-            let mut text = String::new();
-            client.read_to_string(&mut text).unwrap();
-            let (head, text) = text.split_once("\r\n\r\n").expect("it speaks HTTP");
-            assert!(head.starts_with("HTTP/1.1 200 OK"), "{head}");
-            assert!(
-                text.starts_with("process localhost\n") && text.contains("role leader"),
-                "{text}"
-            );
-            assert!(
-                text.contains("partition 1: role leader") && text.contains("submitted 1,"),
-                "{text}"
-            );
-            let last_fields = "refused messages 0, unwritten none, log survives 0, databases survive 0, database complete, host state idle, disk left none\n";
-            assert!(text.contains(last_fields), "a new field comes last: {text}");
+            let (status, json) = super::status_pages::get(&shard, "/status");
+            let json: serde_json::Value = serde_json::from_str(&json).unwrap();
+            assert_eq!((status, json["replica"]["role"].as_str()), (200, Some("leader")));
+            assert_eq!(json["partitions"][1]["submitted"], 1, "{json}");
         }
         assert_eq!(helper::shutdown(), Ok(()));
         drop(

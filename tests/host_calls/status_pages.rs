@@ -1,7 +1,7 @@
 //! The pages of the status endpoint, as monitoring and people ask for them.
 
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::TcpStream;
 
 use harness::address::own_address;
 use harness::library::{
@@ -72,8 +72,6 @@ fn a_shard_that_serves_is_healthy_and_each_page_says_so() {
         assert!(shard_id.len() == 16 && u64::from_str_radix(shard_id, 16).is_ok(), "{shard_id}");
         assert_eq!(json["database_state"], "speculative");
         assert!(page.contains("<dd>speculative: "), "{page}");
-        let (_, text) = get(&shard, "/text");
-        assert!(text.contains("\nsnapshot: state speculative, index none, "), "{text}");
         let (_, metrics) = get(&shard, "/metrics");
         for line in [
             "# TYPE mako_raft_has_leader gauge\nmako_raft_has_leader 1\n",
@@ -131,19 +129,12 @@ fn the_endpoint_listens_where_its_own_setting_says_or_nowhere() {
 }
 
 #[test]
-fn who_speaks_no_http_gets_the_text() {
+fn a_wrong_request_gets_its_http_status() {
     with_library(|| {
         let shard = Shard::new(1, SHOWS_STATUS);
         shard.set_up();
         start_and_lead();
-        assert!(answer(&shard, "").starts_with("process localhost\n"), "silence");
-        assert!(answer(&shard, "status\n").starts_with("process localhost\n"), "another word");
-        let mut client = TcpStream::connect((shard.host.as_str(), STATUS_PORT)).unwrap();
-        client.shutdown(Shutdown::Write).unwrap();
-        let mut text = String::new();
-        client.read_to_string(&mut text).unwrap();
-        assert!(text.starts_with("process localhost\n"), "nothing at all: {text}");
-
+        assert!(answer(&shard, "status\n").starts_with("HTTP/1.1 400 "));
         let (status, pages) = get(&shard, "/metrix");
         assert!(status == 404 && pages.contains("/metrics"), "{pages}");
         assert!(answer(&shard, "POST / HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 405 "));

@@ -2,14 +2,13 @@
 //! reads. The replica is a process of its own, this very program.
 
 use std::ffi::{c_char, c_void, CString};
-use std::io::{BufRead, BufReader, PipeReader, Read, Write};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader, PipeReader, Write};
 use std::process::{ChildStdout, Stdio};
 use std::ptr::null_mut;
 use std::time::Duration;
 
 use harness::address::own_address;
-use harness::library::{Shard, SHOWS_STATUS, STATUS_PORT};
+use harness::library::{status_at, Shard, SHOWS_STATUS};
 use harness::process::{this_test, Process};
 use mako_raft::ffi::logging::mako_raft_log;
 use mako_raft::ffi::mako_raft_status::MAKO_RAFT_OK;
@@ -97,11 +96,7 @@ fn replica() -> (Process, PipeReader, BufReader<ChildStdout>, String) {
 #[test]
 fn a_replica_whose_log_collector_hangs_delivers_and_says_later_what_was_dropped() {
     let (mut child, stderr, _output, host) = replica();
-    let mut status = String::new();
-    TcpStream::connect((host.as_str(), STATUS_PORT)).unwrap().read_to_string(&mut status).unwrap();
-    let dropped: u32 =
-        status.lines().last().unwrap().strip_prefix("messages: dropped ").unwrap().parse().unwrap();
-    assert!(dropped > 0, "{status}");
+    assert!(status_at(&host).dropped_log_messages > Some(0));
     let mut lines = BufReader::new(stderr).lines().map(Result::unwrap);
     let mut await_line = |what: &str| {
         let is_there = lines.any(|line| line.contains(what));

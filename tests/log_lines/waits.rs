@@ -7,6 +7,7 @@ use harness::library::{shut_down_after_a_loss, start_and_lead, Shard, SHOWS_STAT
 use harness::lines::{assert_shows, with_lines, LINES};
 use harness::SOON;
 use mako_raft::helper::{self, CallbackRole, HelperError};
+use mako_raft::shard::report::Report;
 
 #[test]
 fn a_partition_without_a_callback_waits_and_says_so() {
@@ -75,14 +76,10 @@ fn a_callback_that_does_not_return_holds_its_leader_at_the_bound_and_each_wait_i
                 1,
             );
             let shown = shard.status();
-            for part in [
-                "waits for its callbacks",
-                "frames lost 0, handshakes refused 0",
-                "submitters waiting 1, callback in slot 1",
-                "submitters waiting 0, callback idle",
-            ] {
-                assert!(shown.contains(part), "no {part:?} in {shown}");
-            }
+            assert_eq!(shown.replica.unwrap().waits_for.to_string(), "its callbacks");
+            let waits =
+                shown.partitions.iter().map(|it| (it.waiting_submitters, it.callback_in_slot));
+            assert_eq!(Vec::from_iter(waits), [(1, Some(1)), (0, None)]);
             release.send(()).unwrap();
             submitter.join().unwrap();
         });
@@ -90,7 +87,7 @@ fn a_callback_that_does_not_return_holds_its_leader_at_the_bound_and_each_wait_i
         LINES.wait(log::Level::Info, "no longer waiting for its callbacks, after", 1);
         LINES.wait(log::Level::Info, "partition 0: a callback has returned after 1", 1);
         LINES.wait(log::Level::Info, "partition 0: submitters resumed after", 1);
-        assert!(shard.status().contains("waits for nothing"));
+        assert_eq!(shard.status().replica.unwrap().waits_for.to_string(), "nothing");
         assert_eq!(helper::shutdown(), Ok(()));
     });
 }
@@ -105,26 +102,23 @@ fn a_drain_and_a_shutdown_that_wait_say_and_show_for_what() {
         start_and_lead();
         helper::submit(b"log", 0).unwrap();
         enters.recv_timeout(SOON).expect("the callback");
-        assert_shows(&shard.status(), &["role leader", "leaving false", "outstanding 1"]);
+        let is_leaving = |it: &Report| it.replica.as_ref().unwrap().shutting_down;
+        let held_up =
+            |it: &Report| (it.partitions[0].outstanding, it.partitions[0].callback_in_slot);
+        let shown = shard.status();
+        assert_eq!((is_leaving(&shown), held_up(&shown)), (false, (1, Some(1))));
         std::thread::scope(|scope| {
             let ending = scope.spawn(helper::shutdown);
             LINES.wait(log::Level::Info, "drain: waiting for 1 accepted logs, at most 3s", 1);
             // The line is written before the event loop learns of the drain.
             let mut statuses = std::iter::repeat_with(|| shard.status());
-            let shown = statuses.find(|it| !it.contains("leaving false")).unwrap();
-            assert_shows(&shown, &["leaving true", "outstanding 1", "callback in slot 1"]);
+            assert_eq!(held_up(&statuses.find(is_leaving).unwrap()), (1, Some(1)));
             LINES.wait(log::Level::Warn, "drain: 1 accepted logs are not delivered after 2.5s", 1);
             let lines = LINES.wait(log::Level::Warn, "shutdown: waiting at most", 1);
             assert!(lines[0].contains("the callback of partition 0, slot 1"), "{}", lines[0]);
-            assert_shows(
-                &shard.status(),
-                &[
-                    "\nshutting down\n",
-                    "partition 0: role stopped",
-                    "outstanding 1",
-                    "callback in slot 1",
-                ],
-            );
+            let shown = shard.status();
+            assert_eq!(shown.reason.as_deref(), Some("shutting down"));
+            assert_eq!(held_up(&shown), (1, Some(1)));
             // Whoever asks now is told that it ends, and whoever looks sees its numbers.
             let calls = [
                 helper::set_preferred_leader(0),
@@ -194,7 +188,7 @@ fn a_replica_that_stopped_itself_says_and_shows_why() {
             .remove(0);
         let reason = line.split_once("until it is restarted: ").expect("a reason").1.to_owned();
         assert_shows(&reason, &["partition 0", "slot 1", "as the test wants it"]);
-        assert_shows(&shard.status(), &[&format!("\nstopped itself: {reason}\n")]);
+        assert_eq!(shard.status().reason, Some(format!("stopped itself: {reason}")));
         shut_down_after_a_loss();
         assert_eq!(helper::counters(0).map(|counters| counters.lost), Ok(1));
     });

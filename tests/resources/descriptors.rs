@@ -65,6 +65,7 @@ fn nothing_that_the_library_opens_takes_the_numbers_of_the_standard_descriptors(
         let endpoint = StatusEndpoint::open(&[address], None, |_| b"status".to_vec()).unwrap();
         let (mut answer, mut client) = (String::new(), connect_above_standard(address));
         assert_free("while the status is asked for");
+        client.shutdown(std::net::Shutdown::Write).unwrap();
         client.read_to_string(&mut answer).unwrap();
         assert_eq!(answer, "status");
         drop((client, endpoint));

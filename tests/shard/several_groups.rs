@@ -9,7 +9,6 @@ use harness::SOON;
 use mako_raft::{config, Error, Shard};
 
 use super::fixture::{Lists, Replica};
-use super::golden::exchange;
 
 /// `a` is the voter of partition 0, and `b` that of partition 1.
 fn start(layout: &Layout, name: &str) -> Replica {
@@ -65,21 +64,13 @@ fn a_learner_follows_two_groups_and_resumes_both_from_its_disk() {
     write(&voters, 15..20);
     wait_for_logs(&learner, 20);
 
-    let (_, text) = exchange(&layout.path("learner.sock"), "GET /text", "");
-    let text = String::from_utf8(text).unwrap();
+    let partitions = learner.shard.report().partitions;
     for (number, voter) in [(0, "a"), (1, "b")] {
-        let line = |start: String| text.lines().find(|it| it.starts_with(&start)).expect(&text);
-        let group = line(format!("group {number}: role learner,"));
-        assert!(group.contains(&format!("voters [{voter}], learners [learner]")), "{text}");
-        let partition = line(format!("partition {number}: role learner,"));
-        assert!(
-            partition.contains(&format!("leader {voter}, submitted 0, committed 20")),
-            "{text}"
-        );
+        let partition = &partitions[number as usize];
+        assert_eq!((partition.submitted, partition.committed_slot), (0, 20));
         let refusal = learner.write(number, "refused").unwrap_err();
         assert!(matches!(refusal, Error::NotLeader { leader: Some(name) } if name == voter));
     }
-    assert_eq!(text.matches("\nsnapshot: state clean").count(), 2, "{text}");
 
     // Without the voters, the logs can only come from its disk. It may not have stored that the
     // last ones are committed.

@@ -55,7 +55,7 @@ fn a_log_that_was_dropped_before_setup2_counts_until_the_shutdown() {
                 helper::report_dropped(0);
             }
             start_and_lead();
-            assert_eq!(shard.status().contains("state diverged"), is_dropped);
+            assert_eq!(shard.status().database_state.to_string() == "diverged", is_dropped);
             helper::shutdown().unwrap();
         }
     });

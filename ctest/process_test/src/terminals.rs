@@ -209,17 +209,16 @@ impl Terminals {
         line
     }
 
-    /// Whether the text status, which every release has, lists three voters and no learner. The
-    /// leader must run with `-b` and the examples' file.
+    /// Whether the leader lists three voters and no learner. It must run with `-b` and the
+    /// examples' file.
     pub fn all_vote(&self, leader: usize) -> bool {
         let address = (address(leader), EXAMPLE_PORTS[leader] + status_port::OFFSET);
         let stream = match Network::current() {
             Some(network) => network.host(leader).connect(address.into()),
             None => TcpStream::connect(address),
         };
-        let text = status_port::text(stream, self.timeout).unwrap_or_default();
-        let voters = text.split_once("voters [").and_then(|it| it.1.split_once("], learners []"));
-        voters.is_some_and(|(names, _)| names.split(' ').count() == ALL.len())
+        let replica = status_port::report(stream, self.timeout).and_then(|it| it.replica);
+        replica.is_some_and(|it| it.voters.len() == ALL.len() && it.learners.is_empty())
     }
 }
 

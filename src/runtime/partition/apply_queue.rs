@@ -153,10 +153,6 @@ impl ApplyQueue {
         Some(self.progress.calling.load(Ordering::Relaxed)).filter(|&slot| slot > 0).map(Slot)
     }
 
-    pub(super) fn waits_for_host(&self) -> bool {
-        locked(&self.state).parked.is_some()
-    }
-
     pub(super) fn highest_slot(&self) -> Slot {
         // In this order, because a load raises `highest` before it lowers `committed`.
         let committed = self.committed.load(Ordering::Acquire);

@@ -255,11 +255,6 @@ impl Partition {
         self.apply_queue.calling()
     }
 
-    /// Delivery is waiting for the host to become ready.
-    pub fn lacks_callback(&self) -> bool {
-        self.apply_queue.waits_for_host()
-    }
-
     /// The threads and tasks that are waiting to submit.
     pub fn waiting_submitters(&self) -> usize {
         self.intake.waiting().0

@@ -116,6 +116,9 @@ pub struct Report {
     /// Why the replica has no control socket, although that is not turned off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub control_socket_error: Option<String>,
+    /// The log messages of this program that were dropped, because nothing read them in time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dropped_log_messages: Option<u64>,
     /// `None`, and absent from the JSON, for a host without digests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checks: Option<Checks>,

@@ -16,9 +16,7 @@ use super::request::{self, Asked, REQUEST_BYTES_MAX};
 
 /// What is read of one client behind its request before it is dropped.
 const IGNORED_BYTES_MAX: usize = 32 << 10;
-/// A client that has not begun a request by then gets plain text. This is as long as `nc -w 1` allows.
-const SILENCE: Duration = Duration::from_millis(900);
-/// For the rest of a request.
+/// For the whole request.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A long body is sent in pieces, between which the other clients are served.
@@ -27,42 +25,11 @@ const PIECE_BYTES: u64 = 256 << 10;
 /// A new client is not dropped to make room during this time, so that a burst of clients is served.
 const GRACE: Duration = Duration::from_millis(250);
 
-/// What the endpoint accepts from its clients.
-pub struct Protocol {
-    /// Whether a client that does not speak HTTP gets plain text (`raft.status_text`).
-    pub allows_text: bool,
-    /// Named in every HTTP reply. A request that names another replica is refused.
-    pub identity: Option<Identity>,
-}
-
-impl Default for Protocol {
-    fn default() -> Self {
-        Self { allows_text: true, identity: None }
-    }
-}
-
-impl Protocol {
-    fn answer(&self, asked: Asked, request: &[u8], informant: &mut dyn Informant) -> Vec<u8> {
-        let asked = match asked {
-            Asked::Text if self.allows_text => return informant.answer(asked),
-            Asked::Text => Asked::Wrong(400),
-            asked => asked,
-        };
-        let Some(identity) = &self.identity else { return informant.answer(asked) };
-        identity.label(match identity.check(&String::from_utf8_lossy(request)) {
-            Ok(()) => informant.answer(asked),
-            Err(mismatch) => {
-                let text = format!("refused: the request is addressed to {mismatch}\n");
-                Page::text(409, text).into_bytes(matches!(asked, Asked::Page { is_head: true, .. }))
-            }
-        })
-    }
-}
-
 pub(super) struct Client {
     pub token: Token,
     connection: Connection,
-    protocol: Arc<Protocol>,
+    /// Named in every reply. A request that names another replica is refused.
+    identity: Option<Arc<Identity>>,
     since: Instant,
     has_ended: bool,
     state: State,
@@ -81,12 +48,12 @@ enum State {
 }
 
 impl Client {
-    pub fn new(token: Token, connection: Connection, protocol: Arc<Protocol>) -> Self {
+    pub fn new(token: Token, connection: Connection, identity: Option<Arc<Identity>>) -> Self {
         let state = State::Asks { heard: Vec::new() };
         Self {
             token,
             connection,
-            protocol,
+            identity,
             since: Instant::now(),
             has_ended: false,
             state,
@@ -181,20 +148,25 @@ impl Client {
 
     /// By then it is answered, whatever it has asked.
     fn asks_until(&self) -> Option<Instant> {
-        let State::Asks { heard } = &self.state else { return None };
-        Some(self.since + if self.speaks_http(heard) { PATIENCE } else { SILENCE })
+        matches!(self.state, State::Asks { .. }).then(|| self.since + PATIENCE)
     }
 
     fn answer(&self, asked: Asked, informant: &mut dyn Informant) -> Response {
         let State::Asks { heard } = &self.state else { return Response::default() };
-        let (mut body, operator) = (None, self.operator.as_deref());
-        let head = self.protocol.answer(asked, heard, &mut |asked| {
-            let Asked::Order(path) = asked else { return informant.answer(asked) };
-            let (head, rest) = informant.command(path, operator);
-            body = rest;
-            head
-        });
-        (head, body)
+        let checked = self.identity.as_ref().map(|it| it.check(&String::from_utf8_lossy(heard)));
+        let (head, body) = match (checked, asked) {
+            (Some(Err(mismatch)), asked) => {
+                let text = format!("refused: the request is addressed to {mismatch}\n");
+                let is_head = matches!(asked, Asked::Page { is_head: true, .. });
+                (Page::text(409, text).into_bytes(is_head), None)
+            }
+            (_, Asked::Order(path)) => informant.command(path, self.operator.as_deref()),
+            (_, asked) => (informant.answer(asked), None),
+        };
+        match &self.identity {
+            Some(identity) => (identity.label(head), body),
+            None => (head, body),
+        }
     }
 
     /// What it asks for, once that is known.
@@ -217,19 +189,7 @@ impl Client {
             log_refusal(&self.connection, heard);
         }
         let is_late = self.asks_until().is_some_and(|until| until <= Instant::now());
-        Ok(asked.or_else(|| self.unasked().filter(|_| is_late)))
-    }
-
-    fn speaks_http(&self, heard: &[u8]) -> bool {
-        !self.protocol.allows_text
-            || !self.connection.may_be_silent()
-            || request::begins_http(heard)
-    }
-
-    /// What it gets without having asked.
-    fn unasked(&self) -> Option<Asked> {
-        let State::Asks { heard, .. } = &self.state else { return None };
-        Some(if self.speaks_http(heard) { Asked::Wrong(408) } else { Asked::Text })
+        Ok(asked.or(is_late.then_some(Asked::Wrong(408))))
     }
 }
 

@@ -77,6 +77,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         last_backup_age_seconds: None,
         published: BTreeMap::new(),
         control_socket_error: None,
+        dropped_log_messages: None,
         mixed_durability: sample.mixed_durability(),
         checks: status.and_then(|status| status.check).map(Checks::of),
         cluster: cluster.map(|it| watermark::cluster::compose(it, &sample.refusals)),

@@ -93,11 +93,6 @@ impl Connection {
         }
     }
 
-    /// A silent client may be `nc`, which expects plain text.
-    pub fn may_be_silent(&self) -> bool {
-        !matches!(self, Self::Https(stream) if !stream.is_plaintext())
-    }
-
     /// Nothing more is written. False: TLS still has bytes to send, so call it again later.
     pub fn end(&mut self) -> io::Result<bool> {
         let ended = without_waiting(|| match self {

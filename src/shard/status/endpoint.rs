@@ -12,10 +12,11 @@ use mio::event::Event;
 use mio::net::TcpListener;
 use mio::{Events, Poll, Token, Waker};
 
-use super::client::{Client, Protocol};
+use super::client::Client;
 use super::connection::{Connection, Listener, PortTls};
 use super::control_socket::ControlSocket;
 use super::history::LOOK_EVERY;
+use super::identity::Identity;
 use super::request::Asked;
 use super::Https;
 use crate::sys::{affinity, descriptors};
@@ -70,10 +71,11 @@ impl StatusEndpoint {
         informant: impl Informant + 'static,
     ) -> io::Result<Self> {
         let ports = listen(addresses).map_err(io::Error::other)?;
-        Self::open_with(ports, None, control, Protocol::default(), informant)
+        Self::open_with(ports, None, control, None, informant)
     }
 
-    /// The same for ports that are already bound. They speak HTTPS if `https` is given.
+    /// The same for ports that are already bound. They speak HTTPS if `https` is given. A request that
+    /// names another replica than `identity` is refused.
     ///
     /// # Errors
     /// As [`Self::open`].
@@ -81,17 +83,17 @@ impl StatusEndpoint {
         ports: Vec<TcpListener>,
         https: Option<Https>,
         control: Option<ControlSocket>,
-        protocol: Protocol,
+        identity: Option<Identity>,
         informant: impl Informant + 'static,
     ) -> io::Result<Self> {
-        Self::open_secured(ports, https.map(PortTls::from), control, protocol, informant)
+        Self::open_secured(ports, https.map(PortTls::from), control, identity, informant)
     }
 
     pub(super) fn open_secured(
         ports: Vec<TcpListener>,
         tls: Option<PortTls>,
         control: Option<ControlSocket>,
-        protocol: Protocol,
+        identity: Option<Identity>,
         informant: impl Informant + 'static,
     ) -> io::Result<Self> {
         let ports = ports.into_iter().map(|listener| Listener::Port(listener, tls.clone()));
@@ -105,7 +107,7 @@ impl StatusEndpoint {
         let server = Server {
             poll,
             listeners,
-            protocol: Arc::new(protocol),
+            identity: identity.map(Arc::new),
             informant: Box::new(informant),
             stopping: stopping.clone(),
             clients: VecDeque::with_capacity(CLIENTS_MAX),
@@ -142,7 +144,7 @@ impl Drop for StatusEndpoint {
 struct Server {
     poll: Poll,
     listeners: Vec<Listener>,
-    protocol: Arc<Protocol>,
+    identity: Option<Arc<Identity>>,
     informant: Box<dyn Informant>,
     stopping: Arc<AtomicBool>,
     clients: VecDeque<Client>,
@@ -233,7 +235,7 @@ impl Server {
         if self.clients.len() >= CLIENTS_MAX {
             self.make_room();
         }
-        self.clients.push_back(Client::new(token, connection, self.protocol.clone()));
+        self.clients.push_back(Client::new(token, connection, self.identity.clone()));
         self.serve(token);
         Ok(())
     }
@@ -290,19 +292,19 @@ mod tests {
         b"short\n".to_vec()
     }
 
-    /// Connects and ends its input, which asks for the text without the wait for a request.
-    fn ask_for_text(address: impl std::net::ToSocketAddrs) -> Client {
+    /// Connects and ends its input, which is answered without the wait for a request.
+    fn ask_nothing(address: impl std::net::ToSocketAddrs) -> Client {
         let client = Client::connect(address).unwrap();
         client.shutdown(Shutdown::Write).unwrap();
         client
     }
 
     /// An endpoint that answers with the request as it understood it.
-    fn echoing(protocol: Protocol) -> (StatusEndpoint, SocketAddr) {
+    fn echoing() -> (StatusEndpoint, SocketAddr) {
         let ports = listen(&at("127.0.0.1", 0)).unwrap();
         let address = ports[0].local_addr().unwrap();
         let echo = |asked| format!("{asked:?}").into_bytes();
-        (StatusEndpoint::open_with(ports, None, None, protocol, echo).unwrap(), address)
+        (StatusEndpoint::open_with(ports, None, None, None, echo).unwrap(), address)
     }
 
     fn exchange(mut client: Client, request: &str) -> String {
@@ -312,27 +314,17 @@ mod tests {
 
     #[test]
     fn requests_that_come_late_or_in_pieces_are_answered_in_http() {
-        let (_endpoint, address) = echoing(Protocol::default());
-        let mut begun = Client::connect(address).unwrap();
+        let (_endpoint, address) = echoing();
+        let [late, mut begun] = [(); 2].map(|()| Client::connect(address).unwrap());
         begun.write_all(b"GET /li").unwrap();
-        // The text arrives only after the wait for a request has passed for both clients.
-        assert_eq!(exchange(Client::connect(address).unwrap(), ""), "Text");
-        assert!(exchange(begun, "ve HTTP/1.1\r\n\r\n").contains("/live"));
-    }
-
-    #[test]
-    fn without_text_a_silent_client_is_waited_for_and_other_input_is_refused() {
-        let (_strict, address) = echoing(Protocol { allows_text: false, identity: None });
-        let (_usual, usual) = echoing(Protocol::default());
-        let late = Client::connect(address).unwrap();
         assert_eq!(exchange(Client::connect(address).unwrap(), "status\n"), "Wrong(400)");
-        assert_eq!(exchange(Client::connect(usual).unwrap(), ""), "Text");
+        assert!(exchange(begun, "ve HTTP/1.1\r\n\r\n").contains("/live"));
         assert!(exchange(late, "GET /live HTTP/1.1\r\n\r\n").contains("/live"));
     }
 
     #[test]
     fn a_burst_of_clients_is_served_and_idle_ones_make_room() {
-        let (_endpoint, address) = echoing(Protocol { allows_text: false, identity: None });
+        let (_endpoint, address) = echoing();
         let connect = |_| Client::connect(address).unwrap();
         let is_served = |client| exchange(client, "GET /live HTTP/1.1\r\n\r\n").contains("/live");
         let burst: Vec<Client> = (0..CLIENTS_MAX).map(connect).collect();
@@ -347,7 +339,7 @@ mod tests {
         let pid = std::process::id();
         let (host, port) = (format!("127.{}.{}.6", 1 + (pid >> 8) % 250, pid % 256), 31_200);
         let endpoint = StatusEndpoint::open(&at(&host, port), None, long).unwrap();
-        let silent: Vec<Client> = (0..8).map(|_| ask_for_text((host.as_str(), port))).collect();
+        let silent: Vec<Client> = (0..8).map(|_| ask_nothing((host.as_str(), port))).collect();
         let mut answer = Vec::new();
         let mut client = Client::connect((host.as_str(), port)).unwrap();
         client.write_all(&[0xff; 1000]).unwrap();
@@ -368,11 +360,11 @@ mod tests {
         let listener = TcpListener::bind(format!("{host}:{port}").parse().unwrap()).unwrap();
         let poll = Poll::new().unwrap();
         let stopping = Arc::new(AtomicBool::new(false));
-        let mut client = ask_for_text((host.as_str(), port));
+        let mut client = ask_nothing((host.as_str(), port));
         let server = Server {
             poll,
             listeners: vec![Listener::Port(listener, None)],
-            protocol: Arc::default(),
+            identity: None,
             informant: Box::new(short),
             stopping: stopping.clone(),
             clients: VecDeque::new(),
@@ -415,7 +407,7 @@ mod tests {
         let _endpoint = StatusEndpoint::open(&doubled, None, short).unwrap();
         for address in addresses {
             let mut answer = String::new();
-            ask_for_text(address).read_to_string(&mut answer).unwrap();
+            ask_nothing(address).read_to_string(&mut answer).unwrap();
             assert_eq!(answer, "short\n", "{address}");
         }
     }

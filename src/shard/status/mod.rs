@@ -1,9 +1,8 @@
-//! The status endpoint, which speaks HTTP and gives plain text to `nc`. If it cannot be opened, the
-//! replica runs without it.
+//! The status endpoint, which speaks HTTP. If it cannot be opened, the replica runs without it.
 //!
 //! - `sample.rs`: the raw data of one status. Read this first
 //! - `compose.rs`, `health.rs`, `assessment.rs`: from a sample to a [`Report`], which is `/status`
-//! - `text.rs`, `metrics.rs`, `overview.rs`: `/text`, `/metrics` and the page for browsers
+//! - `metrics.rs`, `overview.rs`: `/metrics` and the page for browsers
 //! - `links.rs`, `tls.rs`, `snapshot/`, `history.rs`: parts of those pages
 //! - `endpoint.rs`, `client.rs`, `connection.rs`, `request.rs`, `page.rs`, `identity.rs`: the server
 //! - `control_socket.rs`: the Unix socket, which serves the same pages and also accepts commands
@@ -24,7 +23,6 @@ mod page;
 pub mod request;
 pub(crate) mod sample;
 pub(super) mod snapshot;
-pub(crate) mod text;
 mod tls;
 mod watermark;
 
@@ -37,13 +35,13 @@ use crate::config::topology::Topology;
 use crate::config::{Configuration, Settings};
 use crate::ids::ProcessId;
 use crate::replica::Replica;
+use crate::runtime::Runtime;
 use crate::transport::{listen, own_addresses};
 use crate::types::members::MemberTable;
 use crate::types::tls::StatusTls;
 
 use super::backup::Backups;
 use super::{commands, Instance, Report};
-pub use client::Protocol;
 pub use connection::Https;
 use connection::PortTls;
 use control_socket::ControlSocket;
@@ -61,8 +59,7 @@ const PAGES: &str = "/         status page\n\
                      /leader   200 while the host of this replica accepts logs\n\
                      /health   200 while the shard accepts logs\n\
                      /status   JSON\n\
-                     /metrics  Prometheus metrics\n\
-                     /text     plain-text status\n";
+                     /metrics  Prometheus metrics\n";
 
 /// Opens the endpoint of a running library where its configuration asks for one; a warning where that fails.
 pub(super) fn open(
@@ -86,10 +83,7 @@ pub(super) fn open(
         return None;
     }
     let place = place(configuration, &addresses).filter(|_| !ports.is_empty());
-    let protocol = Protocol {
-        allows_text: configuration.settings.status_text,
-        identity: Some(Identity::of(configuration, configuration.topology.me)),
-    };
+    let identity = Some(Identity::of(configuration, configuration.topology.me));
     let mode = configuration.settings.tls.status;
     let operators: Arc<[String]> = configuration.settings.all_operators().cloned().collect();
     if ports.is_empty() && !operators.is_empty() {
@@ -100,12 +94,13 @@ pub(super) fn open(
         instance.runtime.certificates.clone().filter(|_| is_https || !operators.is_empty());
     let tls = certificates.map(|certificates| PortTls::new(certificates, mode, operators));
     let scheme = if is_https { "https" } else { "http" };
-    let or_nc = if !is_https && protocol.allows_text { " or nc" } else { "" };
     let (history, backups, audit_log) = Default::default();
     let pages = Pages { instance, history, backups, audit_log };
-    match StatusEndpoint::open_secured(ports, tls, control, protocol, pages) {
+    match StatusEndpoint::open_secured(ports, tls, control, identity, pages) {
         Ok(endpoint) => {
-            place.into_iter().for_each(|place| log::info!("status: {scheme}://{place}/{or_nc}"));
+            if let Some(place) = place {
+                log::info!("status: {scheme}://{place}/");
+            }
             Some(endpoint)
         }
         Err(error) => {
@@ -131,6 +126,12 @@ pub fn report_of(replica: &Replica, table: &Arc<MemberTable>, me: ProcessId) -> 
     compose::report(&Sample::of_replica(replica, &topology), &Settings::default(), table)
 }
 
+/// The report of a runtime that belongs to no shard of this program.
+pub fn report_of_runtime(runtime: &Runtime, configuration: &Configuration) -> Report {
+    let sample = Sample::take(runtime, &configuration.topology);
+    compose::report(&sample, &configuration.settings, &configuration.topology.member_table())
+}
+
 /// A report, and the sample that it was made from.
 fn observe<'a>(instance: &Instance, configuration: &'a Configuration) -> (Report, Sample<'a>) {
     // A thread of the host does not know the names of this shard's processes.
@@ -140,6 +141,7 @@ fn observe<'a>(instance: &Instance, configuration: &'a Configuration) -> (Report
         last_backup_age_seconds: instance.last_backup.age_seconds(),
         published: instance.published(),
         control_socket_error: instance.control_problem.get().cloned(),
+        dropped_log_messages: Some(sample::dropped_messages()).filter(|&count| count > 0),
         ..compose::report(&sample, &configuration.settings, &instance.live.table())
     };
     (report, sample)
@@ -202,10 +204,8 @@ struct Pages {
 
 impl Informant for Pages {
     fn answer(&mut self, asked: Asked) -> Vec<u8> {
-        let (runtime, configuration) = (&self.instance.runtime, &self.instance.live.get());
-        let text = || text::report(runtime, &configuration.topology);
+        let configuration = &self.instance.live.get();
         let (path, is_head) = match asked {
-            Asked::Text => return text().into_bytes(),
             Asked::Wrong(status) => return Page::text(status, "").into_bytes(false),
             Asked::Order(path) => return self.command(path, None).0,
             Asked::Page { path, is_head } => (path, is_head),
@@ -224,7 +224,6 @@ impl Informant for Pages {
                 metrics::page(&report, &sample)
             }
             "/status" => Page { status: 200, kind: "application/json", body: json(&self.instance) },
-            "/text" => Page::text(200, text()),
             _ => Page::text(404, PAGES),
         };
         page.into_bytes(is_head)

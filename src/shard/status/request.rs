@@ -1,6 +1,4 @@
 //! What a client of the status endpoint asks for.
-//!
-//! `nc HOST PORT` says nothing and gets plain text, as it always did. So does whoever sends anything but HTTP.
 
 use httparse::{Error, Request, Status};
 
@@ -11,8 +9,6 @@ const HEADERS_MAX: usize = 64;
 /// What is to be answered.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Asked {
-    /// Plain text, without HTTP around it.
-    Text,
     /// A page, by its path without a query; of a HEAD request only what stands before it.
     Page {
         /// Begins with a slash.
@@ -22,7 +18,7 @@ pub enum Asked {
     },
     /// A command, by its path.
     Order(String),
-    /// HTTP that can't be answered otherwise than with this status.
+    /// A request that can only be answered with this status.
     Wrong(u16),
 }
 
@@ -32,26 +28,12 @@ pub(super) fn read(heard: &[u8], has_ended: bool, may_command: bool) -> Option<A
     let mut request = Request::new(&mut headers);
     match request.parse(heard) {
         Ok(Status::Complete(_)) => Some(page(&request, may_command)),
-        Ok(Status::Partial) if has_ended && is_http(heard) => Some(Asked::Wrong(400)),
-        Ok(Status::Partial) if has_ended => Some(Asked::Text),
+        Ok(Status::Partial) if has_ended => Some(Asked::Wrong(400)),
         Ok(Status::Partial) if heard.len() >= REQUEST_BYTES_MAX => Some(Asked::Wrong(431)),
         Ok(Status::Partial) => None,
         Err(Error::TooManyHeaders) => Some(Asked::Wrong(431)),
-        Err(_) if is_http(heard) => Some(Asked::Wrong(400)),
-        Err(_) => Some(Asked::Text),
+        Err(_) => Some(Asked::Wrong(400)),
     }
-}
-
-/// It starts with a method and a path, so the rest of an HTTP request is likely to follow.
-pub(super) fn begins_http(heard: &[u8]) -> bool {
-    let starts = [&b"GET /"[..], b"HEAD /", b"POST /", b"GET http"];
-    starts.iter().any(|start| heard.starts_with(start)) || is_http(heard)
-}
-
-/// Its first line ends as that of an HTTP request does.
-fn is_http(heard: &[u8]) -> bool {
-    let line = heard.split(|&byte| byte == b'\n').next().unwrap_or_default();
-    line.windows(8).any(|part| part == b" HTTP/1.")
 }
 
 /// The path of a request target. Proxies send the absolute form, `http://host/path`.
@@ -118,11 +100,15 @@ mod tests {
     }
 
     #[test]
-    fn whoever_speaks_no_http_gets_the_text() {
+    fn anything_but_http_is_refused() {
         for heard in [&b""[..], b"status\n", b"GET /\r\n", b"\xff\xff", b"hello there all\n"] {
-            assert_eq!(read(heard, true, false), Some(Asked::Text), "{heard:?}");
+            assert_eq!(read(heard, true, false), Some(Asked::Wrong(400)), "{heard:?}");
         }
-        assert_eq!(read(b"status\n", false, false), Some(Asked::Text), "without waiting for more");
+        assert_eq!(
+            read(b"status\n", false, false),
+            Some(Asked::Wrong(400)),
+            "without waiting for more"
+        );
     }
 
     #[test]

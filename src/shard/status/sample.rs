@@ -1,5 +1,7 @@
 //! The raw data of one status. Every page is made from one sample, and asks the runtime nothing.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use crate::config::Topology;
 use crate::ids::{GroupId, ProcessId};
 use crate::replica::output::{PeerView, Status};
@@ -10,6 +12,18 @@ use crate::transport::TransportCounters;
 use crate::types::histogram::Durations;
 use crate::types::link::LinkError;
 use crate::types::tls::CertificateStatus;
+
+/// The log messages that standard error or the host's sink had no room for. All shards of a program
+/// share one logger.
+static MESSAGES_DROPPED: AtomicU64 = AtomicU64::new(0);
+
+pub(crate) fn count_dropped_message() {
+    MESSAGES_DROPPED.fetch_add(1, Ordering::Relaxed);
+}
+
+pub(crate) fn dropped_messages() -> u64 {
+    MESSAGES_DROPPED.load(Ordering::Relaxed)
+}
 
 pub(crate) struct Sample<'a> {
     pub topology: &'a Topology,
@@ -30,8 +44,6 @@ pub(crate) struct Sample<'a> {
 pub(crate) struct GroupSample {
     pub id: GroupId,
     pub status: Status,
-    /// With a data directory: the writes that have not reached it yet.
-    pub unwritten: Option<u64>,
 }
 
 pub(crate) struct PartitionSample {
@@ -39,7 +51,6 @@ pub(crate) struct PartitionSample {
     pub group: GroupId,
     pub leader: Option<ProcessId>,
     pub has_complete_database: Option<bool>,
-    pub lacks_callback: bool,
     pub delivered_logs: u64,
     pub unreplayed_logs: u64,
     pub delivery_times: Durations,
@@ -54,7 +65,7 @@ pub(crate) struct DiskSample {
 
 impl<'a> Sample<'a> {
     pub fn take(runtime: &Runtime, topology: &'a Topology) -> Self {
-        let group = |(id, status)| GroupSample { id, status, unwritten: runtime.unwritten(id) };
+        let group = |(id, status)| GroupSample { id, status };
         let (groups, peers, traffic, (link_errors, refusals)) = match runtime.report() {
             Ok(LoopReport { groups, peers, traffic, link_errors, refusals }) => (
                 Ok(groups.into_iter().map(group).collect()),
@@ -93,7 +104,6 @@ impl<'a> Sample<'a> {
             group: id,
             leader: status.leader,
             has_complete_database: replica.has_all_logs(),
-            lacks_callback: false,
             delivered_logs: 0,
             unreplayed_logs: 0,
             delivery_times: Durations::default(),
@@ -101,7 +111,7 @@ impl<'a> Sample<'a> {
         let mut sample = Self {
             topology,
             failure: None,
-            groups: Ok(vec![GroupSample { id, status, unwritten: None }]),
+            groups: Ok(vec![GroupSample { id, status }]),
             peers: Vec::new(),
             traffic: None,
             link_errors: Vec::new(),
@@ -135,7 +145,7 @@ impl<'a> Sample<'a> {
         self.topology.name_of(process)
     }
 
-    /// The first group. Only a learner can have several, and only `/text` shows the others.
+    /// The first group. Only a learner can have several.
     pub fn replica(&self) -> Result<&Status, NoAnswer> {
         let groups = self.groups.as_ref().map_err(|no_answer| *no_answer)?;
         groups.first().map(|group| &group.status).ok_or(NoAnswer::Ended)
@@ -188,7 +198,6 @@ fn partition(live: &runtime::Partition) -> PartitionSample {
         group: live.group(),
         leader: live.leader(),
         has_complete_database: live.has_complete_database(),
-        lacks_callback: live.lacks_callback(),
         delivered_logs: counters.delivered_own + counters.delivered_replayed,
         unreplayed_logs: counters.unreplayed,
         delivery_times: live.delivery_times(),

@@ -34,9 +34,8 @@ const VARYING_KEYS: &[&str] = &[
     "sent_bytes",
     "window_bytes",
 ];
-/// The same for the numbers after these words, in the JSON and in the text.
-const VARYING_NUMBERS: &[&str] =
-    &["\"median_answer_seconds\": ", "received ", ", sent ", ", age ", ", log "];
+/// The same for the numbers after these words.
+const VARYING_NUMBERS: &[&str] = &["\"median_answer_seconds\": "];
 /// The same for the metrics whose names contain these words.
 const VARYING_METRICS: &[&str] = &[
     "age_seconds",
@@ -212,8 +211,8 @@ fn the_pages_of_a_leader_and_a_follower() {
     replicas[1].write(1, "refused").unwrap_err();
     replicas[1].shard.snapshot(SOON).unwrap();
     replicas[0].write(0, "four").unwrap();
-    operator.assert_pages("a", "leader", &["status", "text", "metrics"]);
-    operator.assert_pages("b", "follower", &["status", "text", "metrics"]);
+    operator.assert_pages("a", "leader", &["status", "metrics"]);
+    operator.assert_pages("b", "follower", &["status", "metrics"]);
     shut_down_all(&replicas);
 }
 
@@ -221,7 +220,7 @@ fn the_pages_of_a_leader_and_a_follower() {
 fn the_answers_of_the_control_socket() {
     let mut operator = Operator::new();
     let a = operator.start("a");
-    operator.assert_pages("a", "unformed", &["status", "text"]);
+    operator.assert_pages("a", "unformed", &["status"]);
     for request in [
         "GET /live",
         "GET /health",

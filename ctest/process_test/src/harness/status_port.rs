@@ -24,11 +24,6 @@ pub fn report(stream: io::Result<TcpStream>, timeout: Duration) -> Option<Report
     }
 }
 
-/// The text status.
-pub fn text(stream: io::Result<TcpStream>, timeout: Duration) -> Option<String> {
-    request(stream, "status\n", timeout)
-}
-
 fn request(stream: io::Result<TcpStream>, request: &str, timeout: Duration) -> Option<String> {
     let mut stream = stream.ok()?;
     stream.set_read_timeout(Some(timeout)).ok()?;

@@ -68,7 +68,7 @@ impl HttpsStream {
         &mut self.socket
     }
 
-    pub fn is_plaintext(&self) -> bool {
+    fn is_plaintext(&self) -> bool {
         self.tls.mode == StatusTls::Off && self.session.is_none()
     }
 

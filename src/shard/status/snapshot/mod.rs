@@ -7,7 +7,6 @@ pub(super) mod html;
 pub(super) mod metrics;
 #[cfg(test)]
 mod tests;
-pub(super) mod text;
 
 /// A size in decimal units, such as "1.5 MB".
 pub fn human_size(bytes: u64) -> String {

@@ -78,22 +78,6 @@ fn metrics_of(status: &Status) -> String {
 }
 
 #[test]
-fn the_text_has_a_line_for_each_operation_and_stall() {
-    assert_eq!(
-        text::lines(&busy_replica(), name),
-        [
-            "snapshot: state diverged, index 1234, size 9000 B, age 61 s, backlog 17, \
-             spilled 4096 B, sources 2, saves 3, fetches 4, loads 0, failures 18, damaged 8",
-            "progress: fetching a snapshot from p1: 250.0 MB of 1.0 GB at 50.0 MB/s, about 15 s left",
-            "progress: sending a snapshot to <p\"2>: 250.0 MB at 50.0 MB/s",
-            "progress: replaying the Raft log: entry 40 of 900, about 8 s left",
-            "advice: restart this process",
-            "stall: <p\"2> is not connected",
-        ]
-    );
-}
-
-#[test]
 fn json_gives_exact_figures_and_process_names() {
     let status = busy_replica();
     let snapshot = json!(report(&status).snapshot);
@@ -101,6 +85,12 @@ fn json_gives_exact_figures_and_process_names() {
     assert_eq!(snapshot["request"], json!({ "state": "done", "index": 1234, "bytes": 9000 }));
     assert_eq!(snapshot["progress"][0]["process"], "p1");
     assert_eq!(snapshot["progress"][0]["bytes_per_second"], 50_000_000);
+    assert_eq!(
+        snapshot["progress"][0]["description"],
+        "fetching a snapshot from p1: 250.0 MB of 1.0 GB at 50.0 MB/s, about 15 s left"
+    );
+    let replay = "replaying the Raft log: entry 40 of 900, about 8 s left";
+    assert_eq!(snapshot["replay"]["description"], replay);
     assert_eq!(snapshot["counters"]["last_fetch_seconds"], 0.25);
     let stalls = json!([{ "process": NAMES[2], "reason": "is not connected" }]);
     assert_eq!(json!(report(&status).stalls), stalls);

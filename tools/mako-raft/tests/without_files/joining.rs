@@ -82,7 +82,7 @@ fn voters_without_a_data_directory_are_named_and_the_exit_status_stays() {
     until(&layout, 0, "status -f a --json", r#""in_memory":["b","c"],"on_disk":["a"]"#);
     eventually(|| (c.report().health == Health::Degraded).then_some(()).ok_or("not degraded"));
     for (page, part) in
-        [("metrics", "mako_raft_voter_in_memory{process=\"c\"} 1"), ("text", warning)]
+        [("metrics", "mako_raft_voter_in_memory{process=\"c\"} 1"), ("status", warning)]
     {
         eventually(|| {
             let mut stream = TcpStream::connect((layout.host.as_str(), 8001)).unwrap();

@@ -294,13 +294,6 @@ pub const KEYS: &[Key] = &[
         kind: Kind::StatusListen,
     },
     Key {
-        name: "status_text",
-        default: "true",
-        about: "Whether a client of the status port that sends no HTTP request, such as `nc`, gets plain text after 900 ms or \
-                at the end of its input. Turn it off if HTTP requests can arrive later than that.",
-        kind: Kind::Switch { field: |settings| &mut settings.status_text },
-    },
-    Key {
         name: "control_port",
         default: "",
         about: "The port of the status endpoint. If it is not set, `-b` opens the endpoint on the process's port + 10000.",

@@ -134,8 +134,6 @@ pub struct Settings {
     pub listen: Places,
     /// Where the status endpoint listens; empty: nowhere; `None`: where the process does.
     pub status_listen: Option<Places>,
-    /// Whether a client of the status endpoint that does not speak HTTP gets plain text.
-    pub status_text: bool,
     /// The status endpoint's port, where the key is given; see [`super::Configuration::status_port`].
     pub control_port: Option<u16>,
     /// Where the process takes orders; `None`: in the user's run directory.
@@ -300,7 +298,6 @@ impl Default for Settings {
             asks_for_disk: false,
             listen: Vec::new(),
             status_listen: None,
-            status_text: true,
             control_port: None,
             control_socket: None,
             tls: TlsSettings::default(),

@@ -63,7 +63,6 @@ fn the_defaults_are_those_of_the_contract() {
         tls: super::TlsSettings::default(),
         listen: Vec::new(),
         status_listen: None,
-        status_text: true,
         control_port: None,
         control_socket: None,
         restore: None,
@@ -80,7 +79,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
                 slow_member_ms: 100\n  drain_ms: 1\n  submit_wait_ms: 2\n  apply_backlog_ms: 3\n  busy_poll_us: 0\n  preferred_leader: s202\n  \
                 election_codes: {first: null, gained: 0, lost: ~}\n  queue_bytes: 1MiB\n  log_memory_bytes: 2 GiB\n  \
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  link_bytes_per_s: 3 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
-                listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  status_text: false\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
+                listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
                 long_replay_ms: 60\n  on_step_down: reload\n  pause_timeout_ms: 70\n  check_interval_ms: 80\n  spill_dir: /scratch\n  state_dir: /state\n  spill_bytes: 0\n  \
                 cluster: /cluster.yml\n  tls:\n    cluster_ca: /others\n    operators: [ops, backup]\n    backup_operators: vault\n    ca: /ca\n    cert: /cert\n    key: /key\n    mode: optional\n    status: mutual\n    ca_overlap_ms: 90\n  \
                 moved_from: 0000000000000123\n  level_max: 0\n";
@@ -137,7 +136,6 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         },
         listen: vec![("10.0.0.7".into(), None), ("*".into(), Some(7))],
         status_listen: Some(vec![("localhost".into(), None), ("127.0.0.9".into(), Some(80))]),
-        status_text: false,
         control_port: Some(9_100),
         control_socket: Some(ControlPlace::At("/run/mine.sock".into())),
         restore: Some(RestoreOrder {
