@@ -87,7 +87,7 @@ against() { # COMMIT [OPTION]...
 
 # Builds the programs of ctest/wan without CMake, which would build the library too.
 build_wan() { # DIRECTORY LIBRARY
-  local compile=("${CXX:-c++}" -std=c++14 -O2 -pthread -ffunction-sections -Iinclude) source object stubs=()
+  local compile=("${CXX:-c++}" -std=c++14 -O2 -pthread -ffunction-sections -Iinclude) source object
   if ! command -v "${compile[0]}" >/dev/null; then
     echo "error: ${compile[0]} is not installed (Debian: g++)" >&2
     exit 77
@@ -108,10 +108,9 @@ build_wan() { # DIRECTORY LIBRARY
   "${compile[@]}" -o "$1/link_emulator" "$1/link_emulator.o"
   "${compile[@]}" -o "$1/delay_emulator" "$1/delay_emulator.o"
   "${compile[@]}" -o "$1/bare_replica" "$1/bare_replica.o" -lcrypto
-  grep -q mako_raft_register_database "$2" || stubs=(ctest/wan/first_release.cc)
   # Without the unused functions of the helper, the replica also links against earlier versions of the library.
   # RPATH, unlike RUNPATH, takes precedence over LD_LIBRARY_PATH.
-  "${compile[@]}" -o "$1/wan_replica" "$1/wan_replica.o" "$1/raft_main_helper.o" "${stubs[@]}" "$1/libmako_raft.so.0" \
+  "${compile[@]}" -o "$1/wan_replica" "$1/wan_replica.o" "$1/raft_main_helper.o" "$1/libmako_raft.so.0" \
     "-Wl,--gc-sections,--disable-new-dtags,-rpath,\$ORIGIN"
   rm -f "$1/wan_reader"
   if grep -q mako_raft_shard_read_barrier "$2"; then

@@ -10,7 +10,7 @@
 #   scripts/soak.sh --bank | --cluster [disk|memory] [MINUTES] [--seed N]
 #   scripts/soak.sh --recovery | --backups [disk|memory]
 #   scripts/soak.sh --backup-faults [--seed N]
-#   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]             default: from every release
+#   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]             default: from the last release
 #   scripts/soak.sh --broken-links | --slow-scan
 # With --debug, these use the build of the tests instead of a release build. With --rtt MS, all but the backups and the
 # last two run on emulated links; the exit status is 77 if this machine does not allow that. Several may run at once.
@@ -85,9 +85,9 @@ for_each_storage() { # SUBCOMMAND ARGUMENT...
 }
 
 parse_host_options() { # MODE OPTION...
-  local mode=$1 from
+  local mode=$1
   storages=(disk memory) hosts=(pause reload) minutes=30
-  releases=(ccefb104 32ddbe0b 9b1a0a26 3ac14c7c ee264b32 d6cc33e d8e1c2c 6391976)
+  release=ccefb104
   while shift && [ $# -gt 0 ]; do
     case $mode:$1 in
       --slow-scan:memory | --slow-scan:--rtt | --broken-links:memory | --broken-links:--rtt)
@@ -103,17 +103,15 @@ parse_host_options() { # MODE OPTION...
       --faults:--seed | --bank:--seed | --cluster:--seed | --backup-faults:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
       --upgrade:--from)
         [ $# -gt 1 ] || wrong_line "--from needs a value"
-        releases=("$2") && shift
+        release=$2 && shift
         ;;
       *) wrong_line "no such option: \"$1\"" ;;
     esac
   done
   [ "$mode" != --slow-scan ] || rtt=50
   [ "$mode" = --upgrade ] || return 0
-  for from in "${releases[@]}"; do
-    [ -d "$from" ] || git -C "$root_dir" cat-file -e "$from^{commit}" 2>/dev/null ||
-      wrong_line "there is no commit or directory \"$from\""
-  done
+  [ -d "$release" ] || git -C "$root_dir" cat-file -e "$release^{commit}" 2>/dev/null ||
+    wrong_line "there is no commit or directory \"$release\""
 }
 
 snapshot_hosts() { # MODE OPTION...
@@ -121,7 +119,7 @@ snapshot_hosts() { # MODE OPTION...
   build_driver "$build_type" snapshot_host bank_host example_c link_emulator
   # A machine that does not allow the network ends the script here, with status 77.
   drive list >/dev/null
-  local host from level lines=()
+  local host level lines=()
   case $1 in
     --faults)
       for host in "${hosts[@]}"; do lines+=("${storages[@]/%/ $host $minutes $seed}"); done
@@ -135,13 +133,10 @@ snapshot_hosts() { # MODE OPTION...
     --busy) for_each_storage busy "$minutes" ;;
     --recovery | --backups) for_each_storage "${1#--}" ;;
     --upgrade)
-      for from in "${releases[@]}"; do
-        echo "== from $from"
-        exclusively build_old_host "$from"
-        for level in "${resting_levels[@]}"; do for_each_storage upgrade-at "$old_host" "$level"; done
-        for_each_storage upgrade "$old_host" "$old_level"
-        [ "$old_level" -lt 10 ] || for_each_storage backup-releases "$old_host.bank" "$old_host.command" "$old_level"
-      done
+      exclusively build_old_host "$release"
+      for level in 0 1 10 11; do for_each_storage upgrade-at "$old_host" "$level"; done
+      for_each_storage upgrade "$old_host"
+      for_each_storage backup-releases "$old_bank" "$old_command"
       ;;
   esac
 }

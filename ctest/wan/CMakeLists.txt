@@ -5,7 +5,6 @@
 #   wan_replica.cc     a replica that submits logs (load.h) and checks them (log_series.h, tpcc_logs.h)
 #   wan_reader.cc      a follower that also offers read barriers
 #   bare_replica.cc    the baseline without the library; it needs OpenSSL, so only scripts/bench.sh builds it
-#   first_release.cc   lets wan_replica link against the first release
 
 foreach(emulator link_emulator delay_emulator)
   add_executable(${emulator} ${emulator}.cc)

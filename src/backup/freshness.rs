@@ -11,8 +11,6 @@ use crate::ids::LogIndex;
 
 /// Long enough for an election. After it, the backup is taken, but is not a success.
 pub const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
-/// How every release answers a request that it does not have.
-pub const UNKNOWN_REQUEST: &str = "unknown backup request";
 
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -64,12 +62,7 @@ impl Freshness {
     /// Has a commit index confirmed, and waits for the replica to reach it. `timeout` counts as at
     /// least [`CONFIRMATION_TIMEOUT`].
     pub fn wait(fetch: Fetch, timeout: Duration) -> Result<Self, String> {
-        let request = match fetch("confirm") {
-            Err(refusal) if refusal == UNKNOWN_REQUEST => {
-                return Ok(Self::Unconfirmed("the replica runs an earlier release".to_owned()));
-            }
-            answer => format!("confirm/{}", number(&mut answer?)?),
-        };
+        let request = format!("confirm/{}", number(&mut fetch("confirm")?)?);
         let (began, mut target) = (Instant::now(), None);
         loop {
             let waited = began.elapsed();
@@ -146,10 +139,8 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_release_causes_a_doubt_and_any_other_refusal_an_error() {
-        let refused = |text: &str| Freshness::wait(&|_| Err(text.to_owned()), Duration::MAX);
-        let doubt = refused("unknown backup request").unwrap().doubt().unwrap();
-        assert!(doubt.contains("earlier release"), "{doubt}");
-        assert!(refused("p1 was removed").is_err());
+    fn a_refusal_is_an_error() {
+        let refused = Freshness::wait(&|_| Err("p1 was removed".to_owned()), Duration::MAX);
+        assert_eq!(refused, Err("p1 was removed".to_owned()));
     }
 }

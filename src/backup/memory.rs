@@ -24,6 +24,8 @@ pub struct MemorySource<'a> {
     fetch: Fetch<'a>,
     session: u64,
     holdings: Holdings,
+    shard_name: Option<ShardName>,
+    has_timed_entries: bool,
     spool: Option<Spool>,
 }
 
@@ -31,7 +33,19 @@ impl<'a> MemorySource<'a> {
     pub fn open(fetch: Fetch<'a>) -> Result<Self, String> {
         let mut answer = fetch("begin")?;
         let session = answer.try_get_u64_le().map_err(|_| "the replica's answer is too short")?;
-        Ok(Self { fetch, session, holdings: Holdings::decode(answer)?, spool: None })
+        let holdings = Holdings::decode(answer)?;
+        // From here on, a failure ends the session.
+        let mut source = Self {
+            fetch,
+            session,
+            holdings,
+            shard_name: None,
+            has_timed_entries: false,
+            spool: None,
+        };
+        source.shard_name = String::from_utf8_lossy(&fetch("name")?).parse().ok();
+        source.has_timed_entries = *fetch("timed")? == [1];
+        Ok(source)
     }
 
     /// Copies the entries from the snapshot through `required` to a temporary file in `directory`,
@@ -83,14 +97,12 @@ impl Source for MemorySource<'_> {
         &self.holdings
     }
 
-    /// An earlier release refuses the request, and has no name.
     fn shard_name(&self) -> Option<ShardName> {
-        str::from_utf8(&(self.fetch)("name").ok()?).ok()?.parse().ok()
+        self.shard_name.clone()
     }
 
-    /// An earlier release refuses the request, and has no such entries.
     fn has_timed_entries(&self) -> bool {
-        (self.fetch)("timed").is_ok_and(|answer| *answer == [1])
+        self.has_timed_entries
     }
 
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {

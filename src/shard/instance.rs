@@ -213,8 +213,7 @@ fn check_level(directory: &Path, committed: Level, level_max: Level) -> Result<(
     }
     Err(Error::Invalid(format!(
         "raft.level_max is {}, but the shard in {} has already moved to {committed}, which cannot \
-         be undone; remove that setting (or MAKO_RAFT_LEVEL_MAX), or raise it to {}. The only way \
-         back to an earlier release is a backup; see \"Roll back\" in docs/upgrading.md",
+         be undone; remove that setting (or MAKO_RAFT_LEVEL_MAX), or raise it to {}",
         level_max.0,
         directory.display(),
         committed.0

@@ -39,15 +39,12 @@ fn a_retained_backup_has_the_same_bytes_on_every_route_until_it_is_taken() {
         let post =
             |path: &str| exchange(&layout.socket("a"), &format!("POST /backup/{path}"), "").1;
         let number = |path: &str| u64::from_le_bytes(post(path).try_into().unwrap());
-        let backup = format!("retained/{}", number("retain"));
+        let backup = format!("retained/{}", number("prepare"));
         let length = eventually(|| Some(number(&backup)).filter(|&it| it > 0).ok_or("unprepared"));
         let get = |request: &str| post(&format!("{backup}/{request}"));
         let all = get("all");
         assert_eq!(all.len() as u64, length);
         assert!(verify(&all).entry_bytes() > 1 << 20);
-        for offset in [0, 1 << 20, 7, all.len() - 1, all.len()] {
-            assert!(get(&offset.to_string()) == all[offset..all.len().min(offset + (1 << 20))]);
-        }
         assert!(get("all") == all && get("take") == all);
         assert!(post(&backup).is_empty());
     }

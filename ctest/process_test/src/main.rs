@@ -50,7 +50,7 @@ Usage: process-test list
        process-test recovery-times disk|memory
        process-test backups disk|memory
        process-test backup-faults disk|memory|cluster BACKUPS SEED
-       process-test backup-releases disk|memory OLD_BANK OLD_COMMAND OLD_LEVEL
+       process-test backup-releases disk|memory OLD_BANK OLD_COMMAND
        process-test faults disk|memory pause|reload MINUTES SEED
        process-test busy disk|memory MINUTES
        process-test bank disk|memory MINUTES SEED
@@ -60,7 +60,7 @@ Usage: process-test list
        process-test broken-links forward|backward|both
        process-test history PROGRAM MAKO_SHARD_CONFIG FAULTS SEED [--tls] [FAULT...]
        process-test slow-scan
-       process-test upgrade disk|memory OLD_HOST OLD_LEVEL
+       process-test upgrade disk|memory OLD_HOST
        process-test upgrade-at disk|memory OLD_HOST 0|1|10|11
        process-test record-bursts OLD_HOST
        process-test disk MINUTES MEGABYTES SEED
@@ -102,10 +102,10 @@ fn run(arguments: &[&str]) -> Option<()> {
             let (count, seed) = (count.parse().ok()?, seed.parse().ok()?);
             soak::backup_faults::run(plan.storage(storage(place)?), shards, count, seed);
         }
-        ["backup-releases", place, bank, command, level] => {
+        ["backup-releases", place, bank, command] => {
             let (bank, command) = (absolute(bank).ok()?, absolute(command).ok()?);
             let plan = plan.storage(storage(place)?);
-            soak::backup_releases::run(plan, &bank, &command, level.parse().ok()?);
+            soak::backup_releases::run(plan, &bank, &command);
         }
         ["faults", place, kind @ ("pause" | "reload"), minutes, seed] => {
             let plan = if kind == "pause" { plan.knobs("pause=1") } else { plan };
@@ -145,16 +145,9 @@ fn run(arguments: &[&str]) -> Option<()> {
             let (plan, new) = (plan.storage(storage(place)?), programs::path("snapshot_host"));
             soak::upgrade::levels::run(plan, level.parse().ok()?, old.as_ref(), &new)?;
         }
-        ["upgrade", place, old, "0"] => {
-            soak::first_release::run(storage(place)?, &absolute(old).ok()?)
-        }
-        ["upgrade", place, old, level] => {
-            let old = soak::upgrade::Release::new(old.as_ref(), level)?;
-            soak::upgrade::run(
-                plan.storage(storage(place)?),
-                old,
-                &programs::path("snapshot_host"),
-            );
+        ["upgrade", place, old] => {
+            let (plan, new) = (plan.storage(storage(place)?), programs::path("snapshot_host"));
+            soak::upgrade::run(plan, old.as_ref(), &new);
         }
         _ => return None,
     }

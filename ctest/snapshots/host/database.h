@@ -84,10 +84,6 @@ class Database {
     const std::vector<Table> all = tables();
     require(all[first].slot == slot, "a save names a slot other than the last delivered one");
     for (uint32_t i = first; i < first + count; ++i) {
-#ifdef EARLIER_LIBRARY
-      // That library must have cancelled this save. Otherwise the load of an empty image fails.
-      if (all[i].contents != all[i].replayed) return {};
-#endif
       require(all[i].contents == all[i].replayed, "a database that differs from the log is saved");
     }
     std::string image(count * sizeof(Table) + ballast, '\0');

@@ -4,9 +4,6 @@
 // Each line of standard input is a list of NAME=NUMBER words: the knobs of knobs.h, or the commands
 // of Host::obey. The first line is read before setup2. Each line is answered with the state, as
 // JSON. The end of the input shuts the host down.
-//
-// With -DEARLIER_LIBRARY it builds against commit d8e1c2c, which has no pause callback. It resumes
-// delivery, and announces leadership, while the callback of a cancelled save still runs.
 #include <dlfcn.h>
 #include <mako_raft.h>
 #include <pthread.h>
@@ -97,19 +94,15 @@ class Host {
       if (partition < knobs_["parts"]) register_snapshots(partition);
       if (knobs_["persisted"]) mako_raft_set_persisted(partition, knobs_["persisted"]);
     }
-#ifndef WITHOUT_HOST_FORMATS
     if (knobs_["format"]) mako_raft_set_host_format(knobs_["format"]);
-#endif
     raft_impl::register_leader_election_callback([this](int code) {
       step_downs_ += code != 1 && workers_.leads();
       if (code == 1) inherited_logs_ = database_.logs();
       workers_.set_leading(code == 1);
     });
-#ifndef EARLIER_LIBRARY
     if (knobs_["pause"]) {
       raft_impl::register_pause_callbacks([this] { pause(); }, [this] { resume(); });
     }
-#endif
   }
 
   // Does not wait to be told that this process leads, so the database may still be empty.
@@ -184,9 +177,7 @@ class Host {
   void register_delivery(uint32_t partition) {
     const auto callback = [this, partition](bool is_own) {
       return [this, partition, is_own](const char*& log, int length, int, int slot, auto&) {
-#ifndef EARLIER_LIBRARY
         require(saving_ + loading_ == 0, "a log is delivered during a save or a load");
-#endif
         knobs_.wait_until_zero("hold_apply");
         if (!is_own) std::this_thread::sleep_for(std::chrono::milliseconds(knobs_["apply_ms"]));
         database_.deliver(partition, slot, log, length, is_own);

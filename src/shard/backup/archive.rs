@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::retained::{Answer, Goal};
 use super::Backups;
-use crate::backup::UNKNOWN_REQUEST;
+use super::UNKNOWN_REQUEST;
 use crate::ids::LogIndex;
 use crate::shard::Instance;
 use crate::types::backup::encode_entries;

@@ -1,6 +1,5 @@
 //! Prepares a retained backup, on a thread of its own.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::local::Local;
 use super::spilled;
 use super::transfer::{Contents, Transfer};
-use crate::backup::{self, DirectoryStream, Freshness, RunningReplica as _, Source as _};
+use crate::backup::{self, DirectoryStream, Source as _};
 use crate::replica::Replica;
 use crate::shard::{Error, Instance};
 use crate::types::snapshot::{Manifest, RequestState};
@@ -28,8 +27,6 @@ pub(in crate::shard) enum Goal {
     Archive,
     /// The same, after a new snapshot if that makes the backup much smaller and disturbs nobody.
     SmallArchive,
-    /// To a confirmed commit index, if there is a leader. The command of 0.5.0 does not wait itself.
-    Confirmed,
     /// To the opening of this cluster epoch.
     Opening(u64),
 }
@@ -38,24 +35,18 @@ pub(super) struct Job {
     instance: Arc<Instance>,
     goal: Goal,
     deadline: Instant,
-    is_unconfirmed: AtomicBool,
     transfer: Transfer,
 }
 
 impl Job {
     pub fn new(instance: Arc<Instance>, goal: Goal) -> Self {
         let deadline = Instant::now() + PREPARATION_MAX;
-        Self { instance, goal, deadline, is_unconfirmed: false.into(), transfer: Transfer::new() }
+        Self { instance, goal, deadline, transfer: Transfer::new() }
     }
 
     /// Ending it cancels the job.
     pub fn transfer(&self) -> &Transfer {
         &self.transfer
-    }
-
-    /// Whether it has failed to obtain a confirmed commit index.
-    pub fn is_unconfirmed(&self) -> bool {
-        self.is_unconfirmed.load(Ordering::Relaxed)
     }
 
     /// Drops a copy whose space has been needed since it was written. Call it regularly.
@@ -100,14 +91,6 @@ impl Job {
     fn prepare(&self) -> Result<(Contents, u64), String> {
         let snapshot = || self.take_snapshot().map_err(Error::Refused);
         let (replica, runtime) = (Local::new(&self.instance, &snapshot), &self.instance.runtime);
-        if self.goal == Goal::Confirmed {
-            let fetch =
-                |request: &str| self.check_cancellation().and_then(|()| replica.fetch(request));
-            if let Some(doubt) = Freshness::wait(&fetch, Duration::MAX)?.doubt() {
-                log::warn!("{doubt}");
-                self.is_unconfirmed.store(true, Ordering::Relaxed);
-            }
-        }
         let Some(data_dir) = &runtime.data_dir else {
             let settings = &self.instance.live.get().settings;
             let (has_opened, spilled) = (|| self.has_opened(), || self.spilled_bytes());

@@ -24,9 +24,8 @@
 //!   replica has taken no logs for three seconds for lack of space, or if a snapshot or a backlog
 //!   does not fit. The copy of a replica in memory is cancelled in the same way, and by the next
 //!   such backup.
-//! - With `-r`, or if the replica is short of descriptors or runs an earlier release, a local
-//!   command opens the files itself. The replica cannot close those, so the command watches the
-//!   free space.
+//! - With `-r`, or if the replica is short of descriptors, a local command opens the files itself.
+//!   The replica cannot close those, so the command watches the free space.
 
 pub(super) mod archive;
 mod job;
@@ -39,7 +38,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::os::unix::ffi::OsStrExt;
 use std::time::{Duration, Instant};
 
-use crate::backup::{self, Confirmation, CONFIRMATION_TIMEOUT, UNKNOWN_REQUEST};
+use crate::backup::{self, Confirmation, CONFIRMATION_TIMEOUT};
 use crate::ids::{LogIndex, PartitionId};
 use crate::replica::Replica;
 use crate::runtime::Runtime;
@@ -47,6 +46,7 @@ use crate::storage::lease::Lease;
 use crate::storage::snapshot::PartReader;
 use crate::types::backup::{encode_entries, Holdings};
 
+const UNKNOWN_REQUEST: &str = "unknown backup request";
 use super::{run_id, Instance};
 
 const SESSIONS_MAX: usize = 4;
@@ -86,7 +86,6 @@ impl Backups {
     /// | `timed` | one byte, which is 1 if the entries may need level 7 |
     /// | `name` | the name of the shard, or nothing |
     /// | `current` | nothing, and the replica notes that a current backup has been stored |
-    /// | `done` | nothing. Earlier commands send it, whose backups may be stale |
     /// | `begin` | the session's id (u64), and the holdings whose snapshot it keeps open |
     /// | `ID/entries/INDEX` | a batch of the entries after that one |
     /// | `ID/part/PARTITION` | the next piece of that part, or nothing at its end |
@@ -116,7 +115,6 @@ impl Backups {
                 let name = &instance.live.get().settings.shard_name;
                 Ok(name.as_ref().map(|name| name.as_str().into()).unwrap_or_default())
             }
-            ["done"] => Ok(Vec::new()),
             ["current"] => {
                 instance.last_backup.record();
                 Ok(Vec::new())

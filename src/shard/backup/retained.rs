@@ -9,8 +9,8 @@ use std::time::Duration;
 
 pub(in crate::shard) use super::job::Goal;
 use super::job::Job;
+use super::UNKNOWN_REQUEST;
 use super::{local, IDLE_MAX, SESSIONS_MAX};
-use crate::backup::UNKNOWN_REQUEST;
 use crate::shard::{run_id, Instance};
 
 /// The operator may have to fetch the parts of a cluster from one machine after another.
@@ -102,25 +102,23 @@ impl Retained {
     /// | path | answer |
     /// |---|---|
     /// | `NUMBER` | its length (u64), which is 0 until it is prepared |
-    /// | `NUMBER/OFFSET` | a piece of it |
     /// | `NUMBER/all` | all of it |
     /// | `NUMBER/take` | all of it, and each file is released once it has been sent |
-    /// | `NUMBER/end`, `NUMBER/cancel` | nothing, and it is dropped. Release 0.4.0 takes `end` for a success |
+    /// | `NUMBER/end`, `NUMBER/cancel` | nothing, and it is dropped |
     /// | `NUMBER/done` | nothing, and every shard notes that the whole backup is stored |
     pub fn answer(&mut self, path: &str, instance: &Arc<Instance>) -> Result<Answer, String> {
         self.follow_cluster(instance);
-        let parse = |text: &str| text.parse::<u64>().map_err(|_| UNKNOWN_REQUEST);
         let (number, request) = path.split_once('/').unwrap_or((path, ""));
-        let job = self.jobs.get(&parse(number)?).map(|(job, _)| job);
-        match (request, job.map(|job| job.transfer())) {
+        let job = self.jobs.get(&number.parse().map_err(|_| UNKNOWN_REQUEST)?);
+        match (request, job.map(|(job, _)| job.transfer())) {
             // In a cluster, the command may reach only replicas that have no part.
-            ("done", _) if job.map_or(instance.cluster.is_some(), |it| !it.is_unconfirmed()) => {
+            ("done", own) if own.is_some() || instance.cluster.is_some() => {
                 instance.last_backup.record();
                 if let Some(cluster) = &instance.cluster {
                     cluster.announce_backup();
                 }
             }
-            ("done", _) | (_, None) => {}
+            (_, None) => {}
             ("end" | "cancel", Some(transfer)) => transfer.end(),
             (_, Some(transfer)) => {
                 if let Some(length) = transfer.length()? {
@@ -130,7 +128,7 @@ impl Retained {
                             Some(length),
                             Box::new(transfer.body(request == "take")?),
                         ),
-                        offset => Answer::Data(transfer.piece(parse(offset)?)?),
+                        _ => return Err(UNKNOWN_REQUEST.to_owned()),
                     });
                 }
             }

@@ -7,12 +7,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::SESSIONS_MAX;
 use crate::backup::DirectoryStream;
 use crate::shard::run_id;
 use crate::storage::lease::ScratchFile;
 
-const PIECE_BYTES: u64 = 1 << 20;
 const UNAVAILABLE: &str = "the backup is not prepared yet, or has been fetched already";
 
 pub(super) enum Contents {
@@ -43,8 +41,6 @@ struct Offer {
     /// `None` once the last pass has begun, which can then close each file that it has sent.
     unread: Option<Contents>,
     bodies: BTreeMap<u64, Cursor>,
-    /// For the clients that request one piece at a time. The most recently used is last.
-    pieces: Vec<Cursor>,
 }
 
 impl Offer {
@@ -80,8 +76,7 @@ impl Transfer {
     }
 
     pub fn offer(&self, contents: Contents, length: u64) {
-        let offer =
-            Offer { length, unread: Some(contents), bodies: BTreeMap::new(), pieces: Vec::new() };
+        let offer = Offer { length, unread: Some(contents), bodies: BTreeMap::new() };
         self.advance(Stage::Offered(offer));
     }
 
@@ -137,28 +132,9 @@ impl Transfer {
             let id = run_id::random();
             offer.bodies.insert(id, offer.cursor()?);
             if is_last {
-                (offer.unread, offer.pieces) = (None, Vec::new());
+                offer.unread = None;
             }
             Ok(Body { transfer: self.clone(), id })
-        })
-    }
-
-    /// This is fast if the piece follows the previous one.
-    pub fn piece(&self, offset: u64) -> Result<Vec<u8>, String> {
-        self.with_offer(|offer| {
-            let mut cursor = match offer.pieces.iter().position(|it| it.offset == offset) {
-                Some(position) => offer.pieces.remove(position),
-                None => offer.cursor()?,
-            };
-            let (gap, mut piece) = (offset - cursor.offset, Vec::new());
-            io::copy(&mut cursor.by_ref().take(gap), &mut io::sink())
-                .and_then(|_| cursor.by_ref().take(PIECE_BYTES).read_to_end(&mut piece))
-                .map_err(|error| error.to_string())?;
-            offer.pieces.push(cursor);
-            if offer.pieces.len() > SESSIONS_MAX {
-                offer.pieces.remove(0);
-            }
-            Ok(piece)
         })
     }
 

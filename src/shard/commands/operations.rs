@@ -37,9 +37,9 @@ impl Instance {
         })
     }
 
-    /// A drained replica avoids leadership, and leaves the preferred leader as it is.
-    pub fn set_drained(&self, is_drained: bool) -> Result<(), Error> {
-        let answer = self.runtime.ask(move |replica| replica.set_drained(is_drained));
+    /// Lets the replica lead again.
+    pub fn cancel_drain(&self) -> Result<(), Error> {
+        let answer = self.runtime.ask(|replica| replica.set_drained(false));
         answer.map_err(|why| unanswered("drain", &self.runtime, why))
     }
 

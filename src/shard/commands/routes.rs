@@ -25,11 +25,10 @@ const ADOPT: &str = "/snapshot/adopt";
 const CHECK: &str = "/check/";
 /// Creates the shard. The client repeats it for as long as the answer is 202.
 const INIT: &str = "/init";
-/// Makes this replica avoid leadership until it is restarted.
-const DRAIN: &str = "/drain";
-/// The same once the leader has granted it. The client repeats it for as long as the answer is 202.
+/// Makes this replica avoid leadership until it is restarted, once the leader has granted that. The
+/// client repeats it for as long as the answer is 202.
 const REQUEST_DRAIN: &str = "/drain/request";
-/// Ends either.
+/// Ends a drain, or the request for one.
 const CANCEL_DRAIN: &str = "/drain/cancel";
 /// Lets a halted lineage continue.
 const RESUME: &str = "/resume";
@@ -40,8 +39,6 @@ const BEGIN_CLUSTER_BACKUP: &str = "/cluster/backup";
 /// The requests for a part of that backup.
 const CLUSTER_BACKUP: &str = "/cluster/backup/";
 /// Makes a single shard retain a backup in the same way, and answers with its number.
-const RETAIN_BACKUP: &str = "/backup/retain";
-/// The same without the wait for a confirmed commit index.
 const PREPARE_BACKUP: &str = "/backup/prepare";
 /// The requests for that backup.
 const RETAINED_BACKUP: &str = "/backup/retained/";
@@ -71,9 +68,8 @@ pub(in crate::shard) fn execute(
     instance: &Arc<Instance>,
     backups: &mut Backups,
 ) -> Reply {
-    if path == RETAIN_BACKUP || path == PREPARE_BACKUP {
-        let goal = if path == RETAIN_BACKUP { Goal::Confirmed } else { Goal::Present };
-        return backups.retained.begin_alone(instance, goal).into();
+    if path == PREPARE_BACKUP {
+        return backups.retained.begin_alone(instance, Goal::Present).into();
     }
     if let Some(request) = path.strip_prefix(CLUSTER_BACKUP).or(path.strip_prefix(RETAINED_BACKUP))
     {
@@ -112,7 +108,7 @@ pub(in crate::shard) fn execute(
     match path {
         INIT => once_saved(instance.runtime.initialize().into(), instance),
         description::ROUTE => Reply::Data(description::render(&instance.live.get()).into()),
-        DRAIN | CANCEL_DRAIN => instance.set_drained(path == DRAIN).into(),
+        CANCEL_DRAIN => instance.cancel_drain().into(),
         REQUEST_DRAIN => instance.runtime.ask(Replica::request_drain).into(),
         RESUME => instance.resume().into(),
         BEGIN_CLUSTER_BACKUP => match instance.request_cluster_backup() {

@@ -25,8 +25,6 @@ struct Entry {
 pub struct Voters {
     entries: Vec<Entry>,
     quorum: usize,
-    /// No more than this many voters beyond the quorum keep up with the log.
-    spare_max: usize,
     /// The missing links, each with its explanation.
     links: Vec<(report::MissingLink, String)>,
     leader: String,
@@ -35,8 +33,8 @@ pub struct Voters {
 
 impl Voters {
     pub(super) fn new(leader: &Report, answers: &Answers<'_, impl Answer>) -> Self {
-        let mut voters =
-            leader.assessment.as_ref().map_or_else(|| Self::listed(leader), Self::reported);
+        let nobody = || Self { quorum: 1, ..Self::default() };
+        let mut voters = leader.assessment.as_ref().map_or_else(nobody, Self::reported);
         let answer_of = |name: &str| answers.iter().find(|(it, _)| printable(it) == name);
         // During a change of the files, the leader may expect a voter that these files lack. That
         // one matters only once it votes.
@@ -72,26 +70,9 @@ impl Voters {
         Self {
             entries,
             quorum: assessment.quorum,
-            spare_max: usize::MAX,
             sole_executor: assessment.sole_executor.as_deref().map(printable),
             ..Self::default()
         }
-    }
-
-    /// A leader of an earlier release only names its voters, so their own answers decide. It also
-    /// reports how many of them keep up with the log, but not which.
-    fn listed(leader: &Report) -> Self {
-        let names = leader.replica.iter().flat_map(|it| &it.voters);
-        let entry = |name| Entry {
-            name: word(name),
-            is_configured: true,
-            problem: None,
-            is_drained: false,
-        };
-        let entries: Vec<Entry> = names.map(entry).collect();
-        let survives = leader.replica.as_ref().and_then(|it| it.survives.as_ref());
-        let spare = survives.map_or(0, |it| it.log);
-        Self { quorum: entries.len() / 2 + 1, entries, spare_max: spare, ..Self::default() }
     }
 
     /// Every configured voter counts.
@@ -106,7 +87,7 @@ impl Voters {
 
     /// The number of replicas that may be lost.
     pub fn tolerance(&self) -> usize {
-        self.assessment().tolerance().min(self.spare_max)
+        self.assessment().tolerance()
     }
 
     /// Each voter that does not count and each missing link, with the reason and what to do.
@@ -143,9 +124,6 @@ impl Voters {
                 "a quorum needs {} voters that count, and fewer would remain. {causes}",
                 self.quorum
             ));
-        }
-        if stopped.iter().filter(|entry| entry.problem.is_none()).count() > self.spare_max {
-            return Err("the leader reports that a follower does not keep up with the log.".into());
         }
         Ok(())
     }

@@ -194,7 +194,7 @@ fn a_backlog_takes_the_space_of_a_backup_that_was_not_fetched() {
         page.split("points=\"").nth(1).and_then(|it| it.split('"').next()).map(str::to_owned)
     };
     (0..50).for_each(|_| write());
-    let backup = format!("retained/{}", post("retain").unwrap());
+    let backup = format!("retained/{}", post("prepare").unwrap());
     wait_for("the backup", || post(&backup) > Some(4_800_000));
     post("retained/1/done");
     assert_eq!(b.shard.report().last_backup_age_seconds, None);

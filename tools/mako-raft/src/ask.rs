@@ -27,12 +27,16 @@ const ANSWER: Duration = Duration::from_secs(25);
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 
 const HEAD_BYTES_MAX: u64 = 8 << 10;
+const HEADERS_MAX: usize = 64;
 
 const NOT_AN_OPERATOR: &str =
     "it takes no commands from this operator; check its raft.tls.operators";
 /// A port forward accepts connections even if nothing listens at its other end.
 const CLOSED: &str = "the connection was closed without an answer";
+const NO_STATUS: &str = "it returned no status; it may be an earlier version or another program";
 const UNKNOWN_COMMAND: &str = "it runs a version without this command; upgrade it first";
+const TOO_OLD: &str = "it runs a release before 0.7.0; first upgrade the shard to 0.7.0, with the \
+                       command and the manual of that release";
 
 /// Why a replica's answer is not known.
 #[derive(Debug)]
@@ -109,12 +113,10 @@ pub fn status_within(socket: &Socket, timeout: Duration) -> Result<Reported, Fai
 
 /// Sends a command to the replica. The error says why it was not carried out.
 pub fn order(socket: &Socket, command: &str) -> Result<(), String> {
-    // Earlier releases obey without looking at the headers, so check who is there first.
-    status_over(socket)?;
     let peer = Peer::at(socket, ANSWER);
     match peer.answer(over(socket, &peer.request("POST", command), ANSWER))? {
         Answer { status: 200, .. } => Ok(()),
-        Answer { body, .. } => Err(body.trim_end().to_owned()),
+        answer => Err(answer.text()),
     }
 }
 
@@ -122,11 +124,11 @@ pub fn order(socket: &Socket, command: &str) -> Result<(), String> {
 pub fn verdict(socket: &Socket, path: &str) -> Result<Verdict, String> {
     let peer = Peer::at(socket, ANSWER);
     let answer = peer.answer(over(socket, &peer.request("POST", path), ANSWER));
-    let Answer { status, body } = match answer {
+    let answer = match answer {
         Err(Failure::Unauthorised(why)) => return Ok(Verdict::Refused(why)),
         answer => answer?,
     };
-    let text = printable(body.trim_end());
+    let (status, text) = (answer.status, answer.text());
     match status {
         200 => Ok(Verdict::Done),
         202 => Ok(Verdict::Pending(text)),
@@ -138,12 +140,7 @@ pub fn verdict(socket: &Socket, path: &str) -> Result<Verdict, String> {
 /// Sends or repeats a request for a drain. Returns whether it has been granted.
 pub fn request_drain(socket: &Socket) -> Result<bool, Failure> {
     let peer = Peer::at(socket, ANSWER);
-    let post = |path| peer.answer(over(socket, &peer.request("POST", path), ANSWER));
-    let answer = match post("/drain/request")? {
-        // Release 0.4.0 drains without asking its leader.
-        Answer { status: 404, .. } => post("/drain")?,
-        answer => answer,
-    };
+    let answer = peer.answer(over(socket, &peer.request("POST", "/drain/request"), ANSWER))?;
     Ok(progress(&peer, answer).map_err(Failure::Unreached)?.is_ok())
 }
 
@@ -154,8 +151,7 @@ pub fn poll(socket: &Socket, path: &str) -> Result<Result<String, String>, Strin
 }
 
 fn progress(peer: &Peer<'_>, answer: Answer) -> Result<Result<String, String>, String> {
-    let Answer { status, body } = answer;
-    let text = printable(body.trim_end());
+    let (status, text) = (answer.status, answer.text());
     match status {
         200 => Ok(Ok(text)),
         202 => Ok(Err(text)),
@@ -168,22 +164,15 @@ fn progress(peer: &Peer<'_>, answer: Answer) -> Result<Result<String, String>, S
 /// Sends a request for binary data, which changes nothing, and returns the data.
 pub fn fetch(socket: &Socket, path: &str) -> Result<Bytes, String> {
     let peer = Peer::at(socket, ANSWER);
-    let (head, body) = match over(socket, &peer.request("POST", path), ANSWER) {
-        Ok(mut head) => {
-            let end = head.windows(4).position(|it| it == b"\r\n\r\n");
-            let body = head.split_off(end.map_or(head.len(), |end| end + 4));
-            (Ok(head), Bytes::from(body))
+    let answer = peer.answer(over(socket, &peer.request("POST", path), ANSWER))?;
+    match answer.status {
+        // A replica that ends while it answers must not seem to have sent all it has.
+        _ if answer.length != Some(answer.body.len()) => {
+            Err(peer.unreached("its answer was truncated").into())
         }
-        Err(error) => (Err(error), Bytes::new()),
-    };
-    // A replica that ends while it answers must not seem to have sent all it has.
-    let length = format!("Content-Length: {}\r\n", body.len());
-    let is_whole = head.as_ref().is_ok_and(|head| String::from_utf8_lossy(head).contains(&length));
-    match peer.answer(head)?.status {
-        _ if !is_whole => Err(peer.unreached("its answer was truncated").into()),
-        200 => Ok(body),
-        404 => Err("it runs an earlier version; upgrade it, or back up its data directory with -r if it has one".to_owned()),
-        _ => Err(printable(String::from_utf8_lossy(&body).trim_end())),
+        200 => Ok(answer.body),
+        404 => Err(UNKNOWN_COMMAND.to_owned()),
+        _ => Err(answer.text()),
     }
 }
 
@@ -207,7 +196,15 @@ pub fn download(socket: &Socket, path: &str) -> Result<impl Read + use<>, String
 
 struct Answer {
     status: u16,
-    body: String,
+    /// What the head says about the body.
+    length: Option<usize>,
+    body: Bytes,
+}
+
+impl Answer {
+    fn text(&self) -> String {
+        printable(String::from_utf8_lossy(&self.body).trim_end())
+    }
 }
 
 /// The other end of one exchange.
@@ -243,34 +240,40 @@ impl<'a> Peer<'a> {
         if response.is_empty() {
             return Err(self.unreached(CLOSED));
         }
-        let text = String::from_utf8_lossy(&response);
-        let (head, body) = text.split_once("\r\n\r\n").unwrap_or(("", &text));
-        self.replica.check(head).map_err(|mismatch| self.wrong_replica(&mismatch))?;
-        let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
-        if status == 405 {
-            return Err(Failure::Unauthorised(format!("{}: {NOT_AN_OPERATOR}", self.address)));
+        let (response, mut headers) =
+            (Bytes::from(response), [httparse::EMPTY_HEADER; HEADERS_MAX]);
+        let mut head = httparse::Response::new(&mut headers);
+        let Ok(httparse::Status::Complete(head_bytes)) = head.parse(&response) else {
+            return Err(self.unreached(NO_STATUS));
+        };
+        let checked = self.replica.check(&String::from_utf8_lossy(&response[..head_bytes]));
+        checked.map_err(|mismatch| self.wrong_replica(&mismatch))?;
+        let length = head.headers.iter().find(|it| it.name.eq_ignore_ascii_case("Content-Length"));
+        let answer = Answer {
+            status: head.code.unwrap_or(0),
+            length: length.and_then(|it| str::from_utf8(it.value).ok()?.parse().ok()),
+            body: response.slice(head_bytes..),
+        };
+        match answer.status {
+            405 => Err(Failure::Unauthorised(format!("{}: {NOT_AN_OPERATOR}", self.address))),
+            403 => Err(Failure::Unauthorised(format!("{}: {:.200}", self.address, answer.text()))),
+            _ => Ok(answer),
         }
-        if status == 403 {
-            let reason = printable(body.trim_end());
-            return Err(Failure::Unauthorised(format!("{}: {reason:.200}", self.address)));
-        }
-        Ok(Answer { status, body: body.to_owned() })
     }
 
     fn status(&self, answer: &Answer) -> Result<Reported, Failure> {
         if answer.status >= 400 {
-            let reason = printable(answer.body.trim_end());
+            let reason = answer.text();
             return Err(self.unreached(format!("HTTP status {} {reason:.200}", answer.status)));
         }
         let expected = self.replica.process();
-        match Reported::parse(&answer.body) {
-            Ok(status) if status.process == expected => Ok(status),
+        match Reported::parse(&String::from_utf8_lossy(&answer.body)) {
+            Ok(status) if status.process == expected && status.is_supported() => Ok(status),
+            Ok(status) if status.process == expected => Err(self.unreached(TOO_OLD)),
             Ok(status) if !status.process.is_empty() => {
                 Err(self.wrong_replica(&format!("{:.255}, not to {expected}", status.process)))
             }
-            _ => Err(self.unreached(
-                "it returned no status; it may be an earlier version or another program",
-            )),
+            _ => Err(self.unreached(NO_STATUS)),
         }
     }
 

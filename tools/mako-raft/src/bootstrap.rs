@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use mako_raft::config::settings::ControlPlace;
-use mako_raft::shard::report::{Report, Role, Word};
+use mako_raft::shard::report::{Report, Role};
 use mako_raft::types::members::{is_learner, Verdict};
 
 use crate::arguments::{Init, Resume};
@@ -91,7 +91,6 @@ fn init_shard(replicas: &Replicas, arguments: &Init) -> Result<String, Unfinishe
         }
     };
     let (socket, status) = target.into_parts();
-    check_version(&status)?;
     check_shard(replicas, &status)?;
     loop {
         let interrupted = |why| format!("The outcome is unknown: {why}. See mako-raft status.");
@@ -131,7 +130,6 @@ pub fn resume(arguments: &Resume) -> Result<String, Unfinished> {
         None => Target::first(&replicas, &[(is_halted, "it is not halted"), (|_| true, "")])?,
     };
     let (socket, status) = target.into_parts();
-    check_version(&status)?;
     let name = printable(socket.replica.process());
     let contradiction = status.replica.as_ref().and_then(|it| it.contradiction.as_ref());
     let has_conflict = status.snapshot.as_ref().is_some_and(|it| it.conflict_index.is_some());
@@ -153,12 +151,4 @@ pub fn resume(arguments: &Resume) -> Result<String, Unfinished> {
         ));
     }
     Ok(format!("Resumed the shard of {name}. Check it with mako-raft status.\n"))
-}
-
-fn check_version(status: &Report) -> Result<(), String> {
-    if status.bootstrap != Word::Absent {
-        return Ok(());
-    }
-    let name = printable(&status.process);
-    Err(format!("{name} runs a version without this command. Upgrade it first."))
 }

@@ -145,7 +145,7 @@ impl Local {
             let is_selected = |it: &&Process| only.is_none_or(|name| it.name == name);
             for process in members.processes().iter().filter(is_selected) {
                 match Target::at(members, process) {
-                    Ok(target) => running.push(check_version(target)?),
+                    Ok(target) => running.push(target),
                     Err(_) if operator::name().is_none() && !has_local_address(process) => {}
                     // The operator would stop it although it has not been drained.
                     Err(problem) if may_run(answers, &process.name) => return Err(problem),
@@ -165,7 +165,7 @@ impl Local {
         self.shard.look(Timeout::POLL, |members, answers| {
             while let Some(at) = self.absent.iter().position(|name| may_run(answers, name)) {
                 let target = Target::at(members, members.process(&self.absent[at])?)?;
-                self.running.push(check_version(target)?);
+                self.running.push(target);
                 self.absent.remove(at);
             }
             Ok(())
@@ -235,14 +235,6 @@ fn may_run(answers: &Answers<'_>, name: &str) -> bool {
     let mut reports = answers.iter().flat_map(|(_, answer)| answer);
     reports.any(|it| it.process == name || it.leader() == Some(name) && hears(it, name))
         || leader(answers).is_some_and(|leader| hears(leader, name))
-}
-
-fn check_version(target: Target) -> Result<Target, String> {
-    if target.status().ready.is_none() {
-        let name = target.name();
-        return Err(format!("{name} runs a version without this command. Use mako-raft transfer."));
-    }
-    Ok(target)
 }
 
 fn cancel(target: &Target) -> Result<(), Unfinished> {

@@ -12,7 +12,6 @@ use mako_raft::types::members::{HostAddress, MemberRequest, Verdict};
 
 use crate::arguments::{ChangeOptions, Member, MemberList};
 use crate::replicas::{best_status, Replicas};
-use crate::reported::has_snapshots_and_members;
 use crate::status::printable;
 use crate::{ask, complain, shard_source, table, Unfinished};
 
@@ -80,10 +79,6 @@ fn row(member: &MemberRecord, table: &MemberTable, status: &Report) -> [String; 
 fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&options.shard)?;
     let (socket, before) = replicas.any_control_socket()?;
-    if !has_snapshots_and_members(&before) {
-        let name = socket.replica.process();
-        return Err(format!("{name} runs a version without this command. Upgrade it first.").into());
-    }
     let former = current_table(&replicas, &before);
     // The removal of a mistyped name must not succeed, but that of a former member may be repeated.
     let written = match replicas.files() {

@@ -2,7 +2,9 @@
 
 use std::ops::Deref;
 
-use mako_raft::shard::report::{Report, VoterProblem, Word};
+use mako_raft::shard::report::{Report, VoterProblem};
+
+const OLDEST_VERSION: [u32; 2] = [0, 7];
 
 /// A report with its JSON, which may have other keys than this release would write.
 #[derive(Clone)]
@@ -14,6 +16,12 @@ pub struct Reported {
 impl Reported {
     pub fn parse(json: &str) -> serde_json::Result<Self> {
         Ok(Self { report: serde_json::from_str(json)?, json: json.to_owned() })
+    }
+
+    /// Whether the replica runs the last release, or a later one.
+    pub fn is_supported(&self) -> bool {
+        let mut numbers = self.version.split('.').map(|it| it.parse::<u32>().ok());
+        [numbers.next().flatten(), numbers.next().flatten()] >= OLDEST_VERSION.map(Some)
     }
 
     /// The replica's own keys, in its own order, on one line.
@@ -36,12 +44,6 @@ impl Deref for Reported {
     }
 }
 
-/// Whether the replica's release has the commands `snapshot` and `member`. They were released
-/// together with `health`, which unlike their own fields is never null.
-pub fn has_snapshots_and_members(report: &Report) -> bool {
-    report.health != Word::Absent
-}
-
 /// Whether a replica has a link to the process `name`, and has not found it silent.
 pub fn hears(report: &Report, name: &str) -> bool {
     let mut voters = report.assessment.iter().flat_map(|it| &it.voters);
@@ -52,6 +54,16 @@ pub fn hears(report: &Report, name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn versions_are_compared_as_numbers() {
+        let is_supported =
+            |it| Reported::parse(&format!(r#"{{"version":"{it}"}}"#)).unwrap().is_supported();
+        assert_eq!(
+            ["", "0.6.9", "0.7.0", "0.10.0", "1.0.0"].map(is_supported),
+            [false, false, true, true, true]
+        );
+    }
 
     #[test]
     fn the_json_keeps_its_order_its_unknown_keys_and_its_strings() {

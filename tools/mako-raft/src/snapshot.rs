@@ -11,7 +11,6 @@ use mako_raft::shard::verdict::reached;
 use crate::arguments::Snapshot;
 use crate::ask;
 use crate::replicas::{Observed, Replicas, Target, Timeout};
-use crate::reported::has_snapshots_and_members;
 use crate::status::{printable, snapshot_notes};
 use crate::Unfinished;
 
@@ -22,9 +21,6 @@ pub fn run(arguments: &Snapshot) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
     let target = Target::find(&replicas, arguments.process.as_deref())?;
     let name = target.name();
-    if !has_snapshots_and_members(target.status()) {
-        return Err(format!("{name} runs a version without this command. Upgrade it first.").into());
-    }
     if arguments.adopt && !arguments.yes {
         return Err(Unfinished::NotYet(adoption_warning(name, target.status())));
     }

@@ -13,8 +13,6 @@ use crate::{ask, Unfinished};
 
 /// Between two looks whether it leads.
 const AGAIN: Duration = Duration::from_millis(200);
-/// A cluster of 0.4.0 forgets a request if another change of epoch comes first, so it is repeated.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(3);
 
 pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
     if let Some(cluster) = Cluster::named_by(&wish.shard.files)? {
@@ -47,22 +45,12 @@ fn move_leaders(cluster: &Cluster, wish: &Transfer) -> Result<String, Unfinished
         let leader = leader_of(shard)?;
         cluster.difference(number, &leader).map_or(Ok(()), Err)?;
         shard.updated_by(&leader).voter(name)?;
-        check_successor(name, &leader)?;
-        Ok(leader.assessment.is_some_and(|it| it.missing_links.is_some()))
+        Ok(check_successor(name, &leader)?)
     });
     cluster::worst(&checked)?;
-    let is_remembered = checked.iter().all(|it| matches!(it, Ok(true)));
-    let send = || cluster.first(Target::any).and_then(|(shard, it)| request(shard, &it, name));
-    send()?;
-    let mut requested_at = Instant::now();
-    let repeat = || {
-        if !is_remembered && requested_at.elapsed() >= REPEAT_INTERVAL {
-            // The wait reports whatever keeps the leaders from moving.
-            _ = send();
-            requested_at = Instant::now();
-        }
-    };
-    cluster.await_running(wish.timeout, |leader| leader.process == *name, repeat)?;
+    let (shard, target) = cluster.first(Target::any)?;
+    request(shard, &target, name)?;
+    cluster.await_running(wish.timeout, |leader| leader.process == *name)?;
     Ok(format!("{name} now leads every shard.\n"))
 }
 

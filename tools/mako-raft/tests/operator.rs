@@ -176,25 +176,24 @@ fn a_placeholder_gives_each_process_its_own_control_socket() {
 }
 
 #[test]
-fn a_replica_that_ignores_the_headers_gets_no_command_meant_for_another() {
+fn a_replica_that_is_too_old_gets_no_command() {
     let shard = Shard::new();
     let socket = shard.place.path().join("shared.sock");
     shard.set(&format!("control_socket: {}", socket.display()));
     let (listener, (sender, requests)) = (UnixListener::bind(socket).unwrap(), mpsc::channel());
-    // Answers as an earlier release does.
+    // A mock of 0.6.0.
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map(Result::unwrap);
             let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
             sender.send(head).unwrap();
-            stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n{\"process\": \"p1\"}").unwrap();
+            let status = r#"{"process": "p1", "version": "0.6.0"}"#;
+            write!(stream, "HTTP/1.1 200 OK\r\n\r\n{status}").unwrap();
         }
     });
-    let commands = || requests.try_iter().filter(|head| head[0].starts_with("POST"));
     shard.until(1, &["force-new-cluster", "--yes", "-P", "p2"], &["belongs to p1, not to p2"]);
-    assert_eq!(commands().count(), 0);
-    shard.until(0, &["force-new-cluster", "--yes", "-P", "p1"], &[]);
-    assert!(commands().next().unwrap().contains(&"Mako-Raft-Process: p1".to_owned()));
+    shard.until(1, &["force-new-cluster", "--yes", "-P", "p1"], &["upgrade the shard to 0.7.0"]);
+    assert!(requests.try_iter().all(|head| head[0].starts_with("GET")));
 }
 
 #[test]

@@ -51,12 +51,9 @@ impl Deployment {
         self.replicas.iter().filter(|replica| replica.is_up())
     }
 
-    /// Chooses the program and `raft.level_max` for later starts.
-    pub fn use_version(&mut self, host: &Path, level_max: Option<&'static str>) {
+    /// Chooses the program for later starts.
+    pub fn use_version(&mut self, host: &Path) {
         self.plan = self.plan.clone().host(host).unset(&["level_max"]);
-        if let Some(level) = level_max {
-            self.set("level_max", level);
-        }
     }
 
     /// Sets a key of the `raft` section for later starts.

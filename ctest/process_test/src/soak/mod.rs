@@ -6,7 +6,6 @@ pub mod backups;
 pub mod bank;
 pub mod cluster_figures;
 pub mod faults;
-pub mod first_release;
 pub mod kv;
 pub mod recovery;
 pub mod recovery_times;

@@ -156,7 +156,7 @@ impl Replica<'_> {
         } else if self.fetch("directory")?.is_empty() {
             None
         } else {
-            // An earlier release refuses, and so does a replica that is short of descriptors.
+            // A replica that is short of descriptors refuses.
             Retained::begin(socket).ok()
         };
         let Some(retained) = retained else {

@@ -22,12 +22,7 @@ impl<'a> Retained<'a> {
 
     /// Begins the backup of a single shard.
     pub fn begin(socket: &'a Socket) -> Result<Self, String> {
-        let answer = match ask::fetch(socket, "/backup/prepare") {
-            // Release 0.5.0 writes a copy, which only a remote command needs.
-            Err(_) if socket.is_remote() => ask::fetch(socket, "/backup/retain"),
-            answer => answer,
-        };
-        Self::numbered(socket, answer?)
+        Self::numbered(socket, ask::fetch(socket, "/backup/prepare")?)
     }
 
     /// The backup that a replica has begun with this answer.
@@ -50,14 +45,9 @@ impl<'a> Retained<'a> {
         output: &mut dyn Write,
         name: &str,
     ) -> Result<Summary, String> {
-        // Release 0.5.0 lacks the first request, and 0.4.0 both.
-        let download =
-            |request| ask::download(self.socket, &format!("{}/{request}", self.route)).ok();
-        let input: Box<dyn Read> =
-            match ["take", "all"].into_iter().skip(may_repeat.into()).find_map(download) {
-                Some(stream) => Box::new(stream),
-                None => Box::new(Pieces { backup: self, offset: 0, unread: Bytes::new() }),
-            };
+        let request = if may_repeat { "all" } else { "take" };
+        let input = ask::download(self.socket, &format!("{}/{request}", self.route))
+            .map_err(|cause| self.transfer_failed(cause))?;
         let mut tee = Tee { input: input.take(length), output, failure: None };
         let verified = Reader::new(&mut tee).and_then(|mut reader| {
             while reader.next_item()?.is_some() {}
@@ -65,12 +55,14 @@ impl<'a> Retained<'a> {
         });
         verified.map_err(|damage| match tee.failure {
             Some(Failure::Output(error)) => format!("cannot write {name}: {error}"),
-            // The replica knows the cause, if it still runs.
-            Some(Failure::Input(cause)) => {
-                format!("the transfer has failed: {}", self.length().err().unwrap_or(cause))
-            }
+            Some(Failure::Input(cause)) => self.transfer_failed(cause),
             None => damage,
         })
+    }
+
+    /// The replica knows the cause better, if it still runs.
+    fn transfer_failed(&self, cause: String) -> String {
+        format!("the transfer has failed: {}", self.length().err().unwrap_or(cause))
     }
 
     /// Like [`Self::length`], for a backup that the replica must have.
@@ -95,24 +87,6 @@ impl<'a> Retained<'a> {
     /// After a failure the backup expires, or the status shows an older one.
     fn notify(&self, request: &str) {
         let _ = ask::fetch(self.socket, &format!("{}/{request}", self.route));
-    }
-}
-
-/// Makes a request for each piece.
-struct Pieces<'a> {
-    backup: &'a Retained<'a>,
-    offset: u64,
-    unread: Bytes,
-}
-
-impl Read for Pieces<'_> {
-    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        if self.unread.is_empty() {
-            let path = format!("{}/{}", self.backup.route, self.offset);
-            self.unread = ask::fetch(self.backup.socket, &path).map_err(io::Error::other)?;
-            self.offset += self.unread.len() as u64;
-        }
-        (&mut self.unread).reader().read(bytes)
     }
 }
 

@@ -23,6 +23,6 @@ pub fn run(arguments: &AcceptLoss) -> Result<String, Unfinished> {
         )));
     }
     ask::order(&socket, "/cluster/accept-loss").map_err(|why| printable(&why))?;
-    cluster.await_running(arguments.timeout, |_| true, || ())?;
+    cluster.await_running(arguments.timeout, |_| true)?;
     Ok("The cluster serves again. Transactions across shards may be partial.\n".to_owned())
 }

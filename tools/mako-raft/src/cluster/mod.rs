@@ -100,13 +100,11 @@ impl Cluster {
         Ok((&self.shards[number], target))
     }
 
-    /// Waits until every shard runs an epoch, under a leader that `is_wanted`. It calls `meanwhile`
-    /// after each look that finds otherwise.
+    /// Waits until every shard runs an epoch, under a leader that `is_wanted`.
     pub fn await_running(
         &self,
         timeout: Duration,
         is_wanted: impl Fn(&Report) -> bool + Sync,
-        mut meanwhile: impl FnMut(),
     ) -> Result<(), Unfinished> {
         let deadline = Instant::now() + timeout;
         let obstacle = |number, shard: &Replicas| {
@@ -124,7 +122,6 @@ impl Cluster {
                     "The cluster has not got there after {seconds} s ({reason}). See mako-raft status."
                 )));
             }
-            meanwhile();
             std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())

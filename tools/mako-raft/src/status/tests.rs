@@ -235,21 +235,6 @@ fn a_diverged_voter_can_be_stopped_but_nothing_can_without_the_leader() {
 }
 
 #[test]
-fn under_a_leader_of_an_earlier_release_a_lag_only_prevents_a_stop() {
-    let mut answers = shard();
-    let leader = answer(&mut answers, 0);
-    (leader["assessment"], leader["replica"]["voters"]) = (Value::Null, json!(NAMES));
-    leader["replica"]["survives"] = json!({ "log": 1, "databases": 1 });
-    health(&answers).unwrap();
-    can_stop(&answers, "p1").unwrap();
-    answer(&mut answers, 0)["replica"]["survives"]["log"] = 0.into();
-    health(&answers).unwrap();
-    assert!(can_stop(&answers, "p1").is_err());
-    answers[2].1 = Err("connection refused".to_owned());
-    assert_p2_does_not_count(&answers, "p2 does not answer");
-}
-
-#[test]
 fn a_replica_with_rejected_tls_files_is_not_healthy_and_must_not_be_stopped() {
     let mut answers = shard();
     answer(&mut answers, 2)["tls"] = json!({ "mode": "required" });

@@ -21,7 +21,7 @@ const GAP_FILE: &str = "state-entries";
 
 /// Continues with a light load, slow saves, and no checkpoint that would call for one. The stored
 /// snapshots then stay older than the start of any rebuilt Raft log.
-pub fn outrun_the_snapshots(shard: &mut Shard) {
+fn outrun_the_snapshots(shard: &mut Shard) {
     shard.converge();
     shard.set("log_disk_bytes", "32MiB");
     shard.restart_all();
@@ -35,7 +35,7 @@ pub fn outrun_the_snapshots(shard: &mut Shard) {
 }
 
 /// Checks that the directory of the stopped replica has a gap, and that starting it closes the gap.
-pub fn close_gap(shard: &mut Shard, i: usize) {
+fn close_gap(shard: &mut Shard, i: usize) {
     let directory = format!("{}.data", shard[i].name());
     let verify = format!("log verify {directory}");
     for command in [&verify, &format!("backup -r {directory} -o backup")] {
@@ -61,7 +61,7 @@ fn two_replaced_disks_keep_every_log_after_the_third_is_lost(plan: Plan) {
 }
 
 /// Restarts the whole shard, which must then have all logs without that replica's directory.
-pub fn lose_the_disk_of(shard: &mut Shard, i: usize) {
+fn lose_the_disk_of(shard: &mut Shard, i: usize) {
     let committed = shard[i].get("logs");
     shard.set_knobs("save_ms=50");
     shard.restart_all_without_disks(&[i]);

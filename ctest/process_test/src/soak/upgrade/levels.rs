@@ -85,7 +85,7 @@ fn level_of(shard: &Shard) -> u16 {
 /// `durability: memory`, so that is set and removed together with the library.
 fn install(shard: &mut Shard, version: Version) {
     let (Version::Old(host) | Version::New(host)) = version;
-    shard.use_version(host, None);
+    shard.use_version(host);
     match (version, shard.storage()) {
         (Version::New(_), Storage::Memory) => shard.set("durability", "memory"),
         _ => shard.unset("durability"),

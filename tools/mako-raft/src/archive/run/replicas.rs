@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use mako_raft::backup::archive::ConfirmedCommit;
-use mako_raft::backup::{Freshness, Summary, UNKNOWN_REQUEST};
+use mako_raft::backup::{Freshness, Summary};
 use mako_raft::ids::LogIndex;
 use mako_raft::types::backup::{decode_entries, Holdings};
 use raft::eraftpb::Entry;
@@ -48,15 +48,7 @@ impl Finder {
         let name = target.name().to_owned();
         let lasting = |text| Objection { text: format!("{name} {text}"), is_lasting: true };
         let passing = |cause| Objection { text: format!("{name}: {cause}"), is_lasting: false };
-        let mut token = match target.fetch("/backup/archive/open") {
-            Err(cause) if cause == UNKNOWN_REQUEST => {
-                return Err(lasting(
-                    "runs release 0.6.0 or earlier, which cannot serve an archive; upgrade at \
-                     least one replica, and use mako-raft backup until then",
-                ));
-            }
-            answer => answer.map_err(passing)?,
-        };
+        let mut token = target.fetch("/backup/archive/open").map_err(passing)?;
         if target.status().cluster.as_ref().map(|it| it.shard.into()) != self.number {
             return Err(lasting("has another place in a cluster than the files give it"));
         }
