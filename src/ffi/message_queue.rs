@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use log::Level;
 
@@ -33,44 +33,13 @@ impl Message {
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { said, level, target, text } = self;
-        write!(f, "[{} {level:<5}", Utc(*said))?;
+        // A clock before 1970 was never set.
+        write!(f, "[{} {level:<5}", humantime::format_rfc3339_millis(UNIX_EPOCH.max(*said)))?;
         if !target.is_empty() {
             write!(f, " {target}")?;
         }
         writeln!(f, "] {}", text.replace('\n', "\n    "))
     }
-}
-
-/// A moment as RFC 3339 has it, to the millisecond.
-struct Utc(SystemTime);
-
-impl fmt::Display for Utc {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // A clock before 1970 was never set.
-        let since = self.0.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-        let (mut year, mut days) = (1970, since.as_secs() / 86_400);
-        while days >= days_of_year(year) {
-            days -= days_of_year(year);
-            year += 1;
-        }
-        let february = days_of_year(year) - 337;
-        let mut month = 1;
-        for length in [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30] {
-            if days < length {
-                break;
-            }
-            days -= length;
-            month += 1;
-        }
-        let (day, second, millis) = (days + 1, since.as_secs() % 86_400, since.subsec_millis());
-        let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
-        write!(f, "{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
-    }
-}
-
-fn days_of_year(year: u64) -> u64 {
-    let is_leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-    365 + u64::from(is_leap)
 }
 
 /// See the module.
@@ -182,16 +151,6 @@ mod tests {
         let mut queue = MessageQueue::new();
         assert!(queue.push(message(&"x".repeat(2 * QUEUE_BYTES_MAX))));
         assert!(!queue.push(message("behind it")));
-    }
-
-    #[test]
-    fn moments_are_written_as_everybody_does() {
-        let written = |millis| Utc(UNIX_EPOCH + Duration::from_millis(millis)).to_string();
-        assert_eq!(written(0), "1970-01-01T00:00:00.000Z");
-        assert_eq!(written(951_782_400_007), "2000-02-29T00:00:00.007Z");
-        assert_eq!(written(1_709_251_199_999), "2024-02-29T23:59:59.999Z");
-        assert_eq!(written(1_798_761_599_000), "2026-12-31T23:59:59.000Z");
-        assert_eq!(written(4_107_542_400_000), "2100-03-01T00:00:00.000Z");
     }
 
     /// Scripts of operators know this format.

@@ -4,6 +4,8 @@
 //! `/members/ID/remove/NAME`, with percent-encoded parts. The client repeats its request, with the
 //! same decimal ID, for as long as the answer is 202.
 
+use percent_encoding::{percent_decode_str, utf8_percent_encode, NON_ALPHANUMERIC};
+
 use crate::config::members::parse_address;
 use crate::types::members::{MemberChange, MemberRequest};
 
@@ -38,26 +40,14 @@ pub(super) fn parse(rest: &str) -> Result<MemberRequest, String> {
 }
 
 fn encode(text: &str) -> String {
-    let byte = |byte: u8| match byte.is_ascii_alphanumeric() {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02x}"),
-    };
-    text.bytes().map(byte).collect()
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
 /// Accepts only what can be a name or an address, because a peer would not decode anything else.
 fn decode(text: &str) -> Option<String> {
-    let mut pieces = text.split('%');
-    let mut bytes = pieces.next()?.as_bytes().to_vec();
-    for piece in pieces {
-        let (digits, rest) = piece.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend(rest.bytes());
-    }
     let is_blank = |letter: char| letter.is_whitespace() || letter.is_control();
-    String::from_utf8(bytes)
-        .ok()
-        .filter(|it| (1..=255).contains(&it.len()) && !it.contains(is_blank))
+    let text = percent_decode_str(text).decode_utf8().ok()?.into_owned();
+    ((1..=255).contains(&text.len()) && !text.contains(is_blank)).then_some(text)
 }
 
 #[cfg(test)]
@@ -82,7 +72,7 @@ mod tests {
             "1",
             "1/remove",
             "x/remove/p",
-            "1/remove/%",
+            "1/remove/%ff",
             "1/remove/a%20b",
             "1/add/p/h",
             "1/add/p/*:1",

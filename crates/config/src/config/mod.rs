@@ -21,10 +21,8 @@ mod nearest;
 mod sections;
 pub mod settings;
 mod shard;
-mod tabs;
 #[cfg(test)]
 mod tests;
-mod text;
 pub mod topology;
 mod yaml;
 

@@ -1,12 +1,14 @@
 //! The known name that a mistyped one most likely meant.
 
+use strsim::levenshtein;
+
 /// The candidate with the smallest edit distance to `typed`, the first of several; `None` only when
 /// there are no candidates.
 pub(super) fn nearest<'a>(typed: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     // No known name is longer; the rest of a hostile key can't bring it nearer to one.
     const COMPARED_CHARACTERS_MAX: usize = 64;
-    let typed: Vec<char> = typed.to_lowercase().chars().take(COMPARED_CHARACTERS_MAX).collect();
-    candidates.into_iter().min_by_key(|candidate| edits(&typed, &candidate.to_lowercase()))
+    let typed: String = typed.to_lowercase().chars().take(COMPARED_CHARACTERS_MAX).collect();
+    candidates.into_iter().min_by_key(|candidate| levenshtein(&typed, &candidate.to_lowercase()))
 }
 
 /// Whether `typed` is so near to `known` that it was most likely meant.
@@ -17,23 +19,7 @@ pub(super) fn is_slip(typed: &str, known: &str) -> bool {
 
 /// Whether at most `limit` edits turn `typed` into `known`.
 pub(super) fn is_within(limit: usize, typed: &str, known: &str) -> bool {
-    typed.len().abs_diff(known.len()) <= limit && edits(&typed.chars().collect::<Vec<_>>(), known) <= limit
-}
-
-/// Insertions, deletions and replacements that turn one into the other (Levenshtein), a row at a time.
-fn edits(from: &[char], to: &str) -> usize {
-    let to: Vec<char> = to.chars().collect();
-    let mut row: Vec<usize> = (0..=to.len()).collect();
-    for (i, a) in from.iter().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, b) in to.iter().enumerate() {
-            let replaced = diagonal + usize::from(a != b);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[to.len()]
+    typed.len().abs_diff(known.len()) <= limit && levenshtein(typed, known) <= limit
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@ use super::error::quoted;
 use super::joining;
 use super::misplaced;
 use super::nearest::nearest;
-use super::text;
 use super::yaml::{self, Entry, Node, Value};
 use super::{ConfigError, Place};
 
@@ -220,8 +219,9 @@ pub(super) fn read_file(file: &str) -> Result<(String, Vec<Entry>), ConfigError>
 }
 
 fn parse(file: &str, bytes: &[u8]) -> Result<(String, Vec<Entry>), ConfigError> {
-    let (text, root) = text::decode(bytes)
-        .and_then(|text| Ok((text.to_string(), yaml::parse(&text)?)))
+    // A byte-order mark selects UTF-16.
+    let text = encoding_rs::UTF_8.decode(bytes).0.into_owned();
+    let root = yaml::parse(&text)
         .map_err(|fault| ConfigError::new(Place::line(file, fault.line), fault.key, fault.found, fault.expected))?;
     match &root.value {
         Value::Mapping(entries) => Ok((text, entries.clone())),

@@ -82,7 +82,7 @@ impl MemberTable {
     pub fn to_text(&self) -> String {
         let bytes = self.encode();
         let checksum = crc32c(&bytes).to_le_bytes();
-        bytes.iter().chain(&checksum).map(|byte| format!("{byte:02x}")).collect()
+        hex::encode([&bytes[..], &checksum].concat())
     }
 
     /// The reverse of [`MemberTable::to_text`]. White space is ignored.
@@ -91,10 +91,7 @@ impl MemberTable {
     /// The text was changed or cut off.
     pub fn from_text(text: &str) -> Result<Self, Malformed> {
         const DAMAGED: Malformed = "a member table that was changed or cut off";
-        let digits = text.chars().filter(|it| !it.is_whitespace()).map(|it| it.to_digit(16));
-        let digits: Vec<u32> = digits.collect::<Option<_>>().ok_or(DAMAGED)?;
-        let byte = |pair: &[u32]| Some((pair[0] * 16 + pair.get(1)?) as u8);
-        let bytes: Vec<u8> = digits.chunks(2).map(byte).collect::<Option<_>>().ok_or(DAMAGED)?;
+        let bytes = hex::decode(text.replace(char::is_whitespace, "")).map_err(|_| DAMAGED)?;
         match bytes.split_last_chunk() {
             Some((table, checksum)) if crc32c(table) == u32::from_le_bytes(*checksum) => {
                 Self::decode(Bytes::copy_from_slice(table))

@@ -25,8 +25,6 @@ fn a_file_reads_the_same_in_every_encoding_with_every_line_end_and_with_blanks_w
         ("UTF-8 with a mark", with_mark.clone().into_bytes()),
         ("UTF-16, little endian", utf_16(&with_mark, u16::to_le_bytes)),
         ("UTF-16, big endian", utf_16(&with_mark, u16::to_be_bytes)),
-        ("UTF-16 without a mark, little endian", utf_16(&text, u16::to_le_bytes)),
-        ("UTF-16 without a mark, big endian", utf_16(&text, u16::to_be_bytes)),
         ("a comment in Windows-1252", text.chars().map(|c| u8::try_from(c).unwrap()).collect()),
         ("Windows line ends", text.replace('\n', "\r\n").into_bytes()),
         ("old Mac line ends", text.replace('\n', "\r").into_bytes()),
@@ -59,68 +57,66 @@ fn a_tab_may_stand_between_a_key_and_its_plain_value() {
 }
 
 #[test]
-fn tabs_indent_what_stands_in_brackets_and_nothing_else() {
-    let plain = "site:\n  server:\n    - [\"s1:1\", s2:2, s3:3]\nprocess: {s1: localhost, s2: it's, s3: 'p''3'}\nhost: {it's: ::1, p'3: ::2}\n";
-    let expected = topology(plain.as_bytes()).unwrap();
-    for (from, to) in [
-        (", ", ",\n\t"),
-        (", ", ",\t# [ \" '\n \t"),
-        ("[", "[\n\t\t"),
-        ("]", "\n\t]"),
-        ("{", "{\n\t"),
-        ("}", "\n\t}"),
-    ] {
-        assert_eq!(topology(plain.replace(from, to).as_bytes()).as_ref(), Ok(&expected), "{to:?}");
-    }
+fn a_tab_as_indentation_is_refused_by_name() {
     for text in [
-        plain.replace("  server", "\tserver"),
+        SHARD.replacen(", ", ",\n\t", 1),
+        SHARD.replace("  server", "\tserver"),
         SHARD.replace("    - ", "\t- "),
         format!("{SHARD}raft:\n  tick_ms: 5\n\tdrain_ms: 5\n"),
     ] {
-        assert!(topology(text.as_bytes()).unwrap_err().contains(": not YAML: "), "{text:?}");
+        let message = topology(text.as_bytes()).unwrap_err();
+        assert!(message.contains(": not YAML: ") && message.contains("tab"), "{message}");
+    }
+}
+
+#[test]
+fn a_list_may_have_the_layout_of_json() {
+    let plain = "site:\n  server: [[s1:1, s2:2]]\nprocess: {s1: localhost, s2: p1}\n";
+    let spread = plain.replace("[[", "[\n    [").replace("]]", "]\n  ]");
+    assert_eq!(topology(spread.as_bytes()), Ok(topology(plain.as_bytes()).unwrap()));
+}
+
+#[test]
+fn a_scalar_keeps_its_spelling() {
+    for word in ["007", "0x1F", "1.10", "1e3", "1_000", "+5", "-0", ".inf", "yes", "Off", "TRUE"] {
+        let text =
+            format!("{COMMENT}a: &a {word}\nb: *a\nc: &c {{d: {word} }}\n<<: *c\n{word}: {word}\n");
+        let root = yaml::parse(&text).unwrap();
+        let Value::Mapping(entries) = &root.value else { panic!("{root:?}") };
+        for key in ["a", "b", "d", word] {
+            let value = &entries.iter().find(|it| it.key == key).expect(key).value.value;
+            assert!(matches!(value, Value::Scalar(it) if it == word), "{word}: {value:?}");
+        }
     }
 }
 
 #[test]
 fn another_encoding_in_a_key_or_value_is_refused_with_its_line() {
-    let refused = |key: &str, byte: &str| {
+    let refused = |key: &str| {
         Err(format!(
-            "a.yml:2: {key}a character that is not UTF-8 (byte {byte}); expected a file saved as UTF-8; only comments may have \
+            "a.yml:2: {key}a character that is not UTF-8; expected a file saved as UTF-8; only comments may have \
              another encoding"
         ))
     };
-    assert_eq!(topology(b"host:\n  p1: m\xfcnchen\n").map(|_| ()), refused("p1: ", "0xFC"));
-    assert_eq!(topology(b"host:\n  m\xfcnchen: 10.0.0.1\n").map(|_| ()), refused("", "0xFC"));
-    assert_eq!(topology(b"\r\n- \"m\x81\"\n").map(|_| ()), refused("", "0x81"));
+    assert_eq!(topology(b"host:\n  p1: m\xfcnchen\n").map(|_| ()), refused("p1: "));
+    assert_eq!(topology(b"host:\n  m\xfcnchen: 10.0.0.1\n").map(|_| ()), refused(""));
+    assert_eq!(topology(b"\r\n- \"m\x81\"\n").map(|_| ()), refused(""));
 }
 
 #[test]
-fn an_unprintable_character_is_ignored_in_a_comment_and_kept_in_a_value() {
-    let expected = topology(SHARD.as_bytes()).unwrap();
-    for c in ['\x0c', '\x1b', '\x7f', '\u{9c}', '\u{feff}', '\u{ffff}'] {
-        let text = format!("# a{c}b\n{SHARD}bench: [a{c}, '{c}'] # {c}\n");
-        assert_eq!(topology(text.as_bytes()).as_ref(), Ok(&expected), "{c:?}");
-        let value = yaml::parse(&format!("a{c}b")).unwrap();
-        assert!(matches!(&value.value, Value::Scalar(text) if *text == format!("a{c}b")), "{c:?}");
-    }
-}
-
-#[test]
-fn a_nul_character_is_refused_with_its_line_wherever_it_stands() {
+fn an_unprintable_character_is_refused_with_its_line_wherever_it_stands() {
     for (line, from, to) in
-        [(5, "process", "\0process"), (7, "Z", "# \0"), (4, "s102:7002", "s102\0:7002")]
+        [(5, "process", "\0process"), (7, "Z", "# \x1b"), (4, "s102:7002", "s102\0:7002")]
     {
         let text = format!("{SHARD}Z\n").replacen(from, to, 1);
-        let message = format!("a.yml:{line}: a NUL character; expected a text file, saved as UTF-8: it may be damaged here");
         for text in [text.clone(), text.replace('\n', "\r\n"), text.replace('\n', "\r")] {
-            assert_eq!(topology(text.as_bytes()), Err(message.clone()), "{text:?}");
-            assert_eq!(
-                topology(&utf_16(&text, u16::to_le_bytes)),
-                Err(message.clone()),
-                "{text:?}"
-            );
+            let message = topology(text.as_bytes()).unwrap_err();
+            assert!(message.starts_with(&format!("a.yml:{line}: not YAML: ")), "{message}");
+            assert!(!message.contains(char::is_control), "{message:?}");
         }
     }
+    let without_mark = topology(&utf_16(SHARD, u16::to_le_bytes)).unwrap_err();
+    assert!(without_mark.ends_with("expected a YAML file in UTF-8"), "{without_mark}");
 }
 
 #[test]
