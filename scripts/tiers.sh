@@ -53,7 +53,7 @@ smoke_tests='
   surface.the_example_bank_restarts_ mako_bank
   surface.a_timed_dbtest_(ends_and_runs_again|leaves_shards) mako_dbtest
   surface.(an_application_runs_in_memory_|a_shard_with_data_does_not_join_) mako_bank mako_worker
-  surface.makos_startup_ends_ mako_dbtest mako_dbtest_narrow
+  surface.makos_startup_ends_ mako_dbtest mako_dbtest_3f2c08ec
   surface.shard_class shard_class
   kv_server.(redis_cli_|redis_py_continues_|replies_agree_|nothing_is_served_|nothing_is_executed_after_a_redirect) kv_server
   kv_server.(a_start_without_a_data_|a_slip_in_|the_data_of_|a_bad_write_is_found_) kv_server

@@ -1,4 +1,4 @@
-// Tests that the check at the start names each edit that was made wrongly by hand.
+// Tests that the check at the start names each edit that is missing, or was made wrongly by hand.
 #ifndef MAKO_RAFT_STAND_IN_FAULTY_EDITS_H
 #define MAKO_RAFT_STAND_IN_FAULTY_EDITS_H
 
@@ -29,6 +29,8 @@ inline bool contains(const std::string& text, const char* part) {
 
 inline void a_faulty_edit_is_refused_by_name() {
   const std::pair<const char*, const char*> cases[] = {
+      {"gc_layer", "gc_layer"},
+      {"oldest_epoch", "kvthread.cc"},
       {"else", "the else between"},
       {"late_reclaim", "the call of reclaim"},
       {"leaf_permutation", "the last key in the leaf"},
@@ -41,17 +43,8 @@ inline void a_faulty_edit_is_refused_by_name() {
       {"test_in_try_lock", "nodeversion.hh"},
   };
   for (const auto& [part, name] : cases) {
-    const std::string missing = edits_without(part).missing(true);
+    const std::string missing = edits_without(part).missing();
     CHECK(contains(missing, name) && !contains(missing, ";"));
-  }
-}
-
-inline void an_edit_that_only_freeing_needs_gives_a_warning() {
-  for (const auto& [part, name] :
-       {std::pair("gc_layer", "gc_layer"), std::pair("oldest_epoch", "kvthread.cc")}) {
-    const Edits edits = edits_without(part);
-    CHECK(edits.missing(true).empty() && !edits.allows_freeing() && edits.warnings().size() == 1);
-    CHECK(contains(edits.warnings()[0], name) && contains(edits.warnings()[0], "prepare-mako"));
   }
 }
 
@@ -70,10 +63,9 @@ inline void a_timestamp_needs_exactly_48_unsigned_bits() {
 
 inline void run_all() {
   a_faulty_edit_is_refused_by_name();
-  an_edit_that_only_freeing_needs_gives_a_warning();
   a_timestamp_needs_exactly_48_unsigned_bits();
   const Edits all = edits_without(nullptr);
-  CHECK(all.missing(true).empty() && all.warnings().empty());
+  CHECK(all.missing().empty());
 }
 
 }  // namespace faulty_edits

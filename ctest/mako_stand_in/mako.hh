@@ -5,9 +5,8 @@
 // The parts of Mako that the headers must leave alone abort the process. It does not protect absent
 // keys or ranges, so the headers have to.
 //
-// With STAND_IN_EDITS_OF_0_3_0, it is the tree of that release, without the later edits of
-// docs/mako-edits.md. The environment variable STAND_IN_LACKS can name one further edit:
-// pending_batch, reclaim, delete, empty_leaf or free_order. faulty_edits.h names parts of edits.
+// The environment variable STAND_IN_LACKS can name one edit of docs/mako-edits.md: pending_batch,
+// reclaim, delete, empty_leaf or free_order. faulty_edits.h names parts of edits.
 //
 // With STAND_IN_TREE_3F2C08EC, it lacks the members that Mako gained after that commit.
 #ifndef MAKO_RAFT_STAND_IN_MAKO_HH

@@ -292,12 +292,11 @@ void a_remote_table_of_tpcc_gets_the_name_that_its_shard_uses() {
 }
 
 void a_missing_edit_is_named() {
-  const Edits all = {true, true, true, true, true, true, true};
-  CHECK(all.missing(true).empty());
+  const Edits all = {true, true, true, true, true, true, true, true, true};
+  CHECK(all.missing().empty());
   Edits partial = all;
   partial.has_wide_transaction = false;
-  CHECK(partial.has_begun_new_edits());
-  CHECK(partial.missing(true) == "the 64-bit tid_unique_ in sto/Transaction.hh");
+  CHECK(partial.missing() == "the 64-bit tid_unique_ in sto/Transaction.hh");
 
   const TpccTables tables = {{1}, {2}, {3}};
   const auto missing = [&](uint64_t counter, const std::vector<stand_in::Write>& writes) {
@@ -340,7 +339,7 @@ uint64_t mako_raft_replay_floor() { return purging::library_floor; }
 // NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.
 int main() {
   const Edits edits = Database::set_up_process();
-  CHECK(edits.missing(true).empty() && edits.warnings().empty() && edits.allows_purging());
+  CHECK(edits.missing().empty());
   replay_keeps_the_newest_write();
   timestamps_keep_their_order_when_their_low_bits_wrap();
   an_undo_restores_updates_and_deletes_and_removes_inserts();

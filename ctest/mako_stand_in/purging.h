@@ -19,7 +19,7 @@ using stand_in::encode;
 using stand_in::kDeletion;
 
 struct Shard : stand_in::OfflineShard {
-  explicit Shard(bool is_safe = true) : purger(tables, 1, is_safe, [this] { return floor; }) {}
+  Shard() : purger(tables, 1, [this] { return floor; }) {}
 
   void replay_deletion(const std::string& key, uint64_t timestamp, int number = 1) {
     tables.put_if_newer(number, {key, kTombstone, timestamp});
@@ -84,17 +84,6 @@ inline void nothing_is_purged_before_the_marker() {
   shard.purger.note_marker(200);
   shard.purge(100);
   CHECK(shard.size() == 1 && shard.size(kLastTable) == 0);
-}
-
-inline void nothing_is_purged_without_the_edits_of_masstree() {
-  Shard shard(/*is_safe=*/false);
-  shard.mark();
-  shard.replay_deletion("a", 20);
-  shard.purge(20);
-  CHECK(shard.purger.begin_load(/*is_marked=*/true).owns_lock());
-  shard.replay_deletion("b", 30);
-  shard.purge(30);
-  CHECK(shard.size() == 2);
 }
 
 inline void a_locked_row_is_purged_after_its_writer_has_aborted() {
@@ -214,7 +203,6 @@ inline void run_all(const Edits& edits) {
   only_rows_that_were_deleted_at_or_below_the_floor_are_purged();
   a_late_older_write_does_not_bring_a_row_back();
   nothing_is_purged_before_the_marker();
-  nothing_is_purged_without_the_edits_of_masstree();
   a_locked_row_is_purged_after_its_writer_has_aborted();
   a_write_to_a_row_that_is_purged_meanwhile_aborts();
   a_load_replaces_the_queue();

@@ -3,8 +3,7 @@
 //   releases ee264b32|3ac14c7c|9b1a0a26 SNAPSHOT
 //
 // save_tables of each release wrote its snapshot_RELEASE.bin on a little-endian machine, from the
-// rows that are listed here. Those files must never be regenerated. mako_dbtest_narrow covers the
-// names that the edits of ee264b32 use.
+// rows that are listed here. Those files must never be regenerated.
 #define STAND_IN_TABLES 4
 
 #include <mako_raft/worker.h>

@@ -96,7 +96,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   // Joins the shard. It returns at once, whether or not this replica is going to lead.
   void start() {
     if (host_) throw std::runtime_error("the database has been started already");
-    host_ = create_host(schema_, {edits_, options_.flush_interval, options_.max_pending_bytes});
+    host_ = create_host(schema_, {options_.flush_interval, options_.max_pending_bytes});
     // The library keeps the database alive for as long as it may call the host.
     const std::shared_ptr<detail::Host> host(shared_from_this(), host_.get());
     mako_raft_set_read_only_logs(true);  // unlike Mako's replay, ours does not write into a log
@@ -296,8 +296,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   }
 
  protected:
-  // Without `needs_new_edits`, Mako may have only those of version 0.3.0.
-  Database(const DatabaseOptions& options, bool needs_new_edits,
+  explicit Database(const DatabaseOptions& options,
            const std::optional<detail::ReplicaFiles>& replica = std::nullopt)
       : options_(checked(options)),
         schema_(set_up_process(options, replica)),
@@ -310,7 +309,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
         install_table<detail::RemoteTable>(std::to_string(id), static_cast<int>(id));
       }
     }
-    check_edits(needs_new_edits || shards() > 1);
+    check_edits();
   }
 
   // Replaces the table with this id. Call it before the start.
@@ -365,7 +364,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   // Only dbtest runs in memory by default, because Mako's scripts expect an empty database.
   static std::shared_ptr<Database> open_for_application(
       const DatabaseOptions& options, const std::optional<detail::ReplicaFiles>& replica) {
-    std::shared_ptr<Database> database(new Database(options, /*needs_new_edits=*/true, replica));
+    std::shared_ptr<Database> database(new Database(options, replica));
     if (mako_raft_require_storage_choice() != MAKO_RAFT_OK) {
       throw std::runtime_error(mako_raft_last_error());
     }
@@ -408,18 +407,14 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     return shard();
   }
 
-  void check_edits(bool needs_new_edits) {
-    edits_ = detail::find_edits(*this);
-    const bool has_new_edits = needs_new_edits || edits_.has_begun_new_edits();
-    if (const std::string missing = edits_.missing(has_new_edits); !missing.empty()) {
+  void check_edits() {
+    if (const std::string missing = detail::find_edits(*this).missing(); !missing.empty()) {
       throw std::runtime_error(detail::describe_missing_edits(missing));
     }
 #ifndef FAIL_NEW_VERSION
     // Mako would otherwise read the low digit of a wide timestamp as an earlier epoch.
-    if (has_new_edits) throw std::runtime_error("wide timestamps need FAIL_NEW_VERSION turned on");
+    throw std::runtime_error("wide timestamps need FAIL_NEW_VERSION turned on");
 #endif
-    for (const std::string& warning : edits_.warnings())
-      mako_raft_log(/*level=*/2, warning.c_str());
   }
 
   // Only for workers, because a submission can wait for a full queue.
@@ -456,7 +451,6 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   const DatabaseOptions options_;
   detail::Schema schema_;
   detail::Addresses addresses_;
-  detail::Edits edits_;
   std::vector<std::unique_ptr<mbta_ordered_index>> tables_;
   std::unique_ptr<detail::Host> host_;
   std::deque<WorkerSlot> slots_;

@@ -21,9 +21,6 @@ namespace stand_in {
 inline const char* lacking = std::getenv("STAND_IN_LACKS");
 
 inline bool lacks(std::string_view edit) {
-#ifdef STAND_IN_EDITS_OF_0_3_0
-  if (edit == "delete" || edit == "empty_leaf" || edit == "free_order") return true;
-#endif
   return lacking != nullptr && edit == lacking;
 }
 

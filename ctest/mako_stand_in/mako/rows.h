@@ -79,9 +79,7 @@ class versioned_str_struct {
 };
 
 struct MultiVersionValue {
-#ifndef STAND_IN_EDITS_OF_0_3_0
   static inline void (*reclaim)(versioned_str_struct*, mako::Node*) = nullptr;
-#endif
 };
 
 namespace stand_in {
@@ -100,16 +98,13 @@ inline char* write_node(char* version, size_t size, const mako::Node& node) {
 }
 
 // Mako's own reclamation is only counted.
-inline void reclaim_versions([[maybe_unused]] versioned_str_struct& row,
-                             [[maybe_unused]] char* link) {
-#ifndef STAND_IN_EDITS_OF_0_3_0
+inline void reclaim_versions(versioned_str_struct& row, char* link) {
   if (MultiVersionValue::reclaim != nullptr && !lacks("reclaim")) {
     mako::Node unfilled{};
     MultiVersionValue::reclaim(
         &row, lacks("late_reclaim") ? &unfilled : reinterpret_cast<mako::Node*>(link));
     if (!lacks("else")) return;
   }
-#endif
   ++TThread::lazy_reclaims;
 }
 

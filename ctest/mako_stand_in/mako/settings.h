@@ -24,13 +24,8 @@ constexpr int RUNMODE_OPS = 1;
 
 namespace stand_in {
 
-#ifdef STAND_IN_EDITS_OF_0_3_0
-using Counter = int32_t;
-constexpr int kNodeBits = 32;
-#else
 using Counter = int64_t;
 constexpr int kNodeBits = 48;
-#endif
 
 }  // namespace stand_in
 

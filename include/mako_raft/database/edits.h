@@ -1,6 +1,5 @@
-// Finds out which of the edits in docs/mako-edits.md this Mako has, and whether those that were
-// made by hand are right. Most would be missed only after a failover, when the data is already
-// wrong.
+// Checks that this Mako has every edit in docs/mako-edits.md, and that those that were made by
+// hand are right. Most would be missed only after a failover, when the data is already wrong.
 #ifndef MAKO_RAFT_DATABASE_EDITS_H
 #define MAKO_RAFT_DATABASE_EDITS_H
 
@@ -31,14 +30,12 @@ inline std::string describe_missing_edits(const std::string& names) {
 
 struct Edits {
   bool exposes_batch = false;
-  // The others are new since version 0.3.0.
   bool has_wide_node = false;
   bool has_wide_counter = false;
   bool has_wide_transaction = false;
   bool declares_reclaim = false;
   bool calls_reclaim = false;
   bool versions_deletes = false;
-  // These three are new since version 0.4.0.
   bool guards_empty_leaves = false;
   bool frees_in_order = false;
   RemovalEdits removal = {};
@@ -46,65 +43,37 @@ struct Edits {
   bool reclaims_twice = false;
   bool misreads_leaves = false;
 
-  // Those of version 0.3.0 are enough for TPC-C, without undo or wide timestamps.
-  bool has_begun_new_edits() const {
-    return has_wide_node || has_wide_counter || has_wide_transaction || declares_reclaim;
-  }
 
   // Masstree removes empty layers while it frees memory.
   bool allows_freeing() const {
     return frees_in_order && removal.missing.empty() && removal.faulty.empty();
   }
-  // Purging empties leaves and frees rows all the time.
-  bool allows_purging() const { return calls_reclaim && guards_empty_leaves && allows_freeing(); }
-
-  // A build with only the edits of an earlier release keeps running.
-  std::vector<std::string> warnings() const {
-    const auto warning = [](const std::string& edit, const std::string& consequence) {
-      return "Mako lacks the edit of " + edit + " that docs/mako-edits.md describes, so " +
-             consequence + ", and deleted rows are not purged" + kEditAdvice;
-    };
-    std::vector<std::string> texts;
-    if (!calls_reclaim) {
-      texts.push_back(
-          "Mako has only the edits of version 0.3.0, so a deposed leader must reload, and the "
-          "shard stops after 420 million transactions" +
-          std::string(kEditAdvice));
-    }
-    if (!guards_empty_leaves) {
-      texts.push_back(warning("masstree/masstree_struct.hh",
-                              "concurrent inserts can LOSE A DURABLE ROW or crash the leader"));
-    }
-    if (!frees_in_order) {
-      texts.push_back(warning("masstree/kvthread.cc", "aborted inserts leak their memory"));
-    }
-    for (const std::string& edit : removal.missing) {
-      texts.push_back(warning(edit, "it is not safe to remove keys"));
-    }
-    return texts;
-  }
 
   // Empty if none is missing.
-  std::string missing(bool needs_new_edits) const {
+  std::string missing() const {
     const std::pair<bool, const char*> edits[] = {
         {exposes_batch, "the assignment of pending_batch in sto/Transaction.cc"},
-        {has_wide_node || !needs_new_edits,
+        {has_wide_node,
          "the 48 unsigned bits of Node::timestamp in lib/common.h"},
-        {has_wide_counter || !needs_new_edits, "the 64-bit local_replica_id in sto/sync_util.hh"},
-        {has_wide_transaction || !needs_new_edits, "the 64-bit tid_unique_ in sto/Transaction.hh"},
-        {declares_reclaim || !needs_new_edits, "the member reclaim in sto/multiversion.hh"},
-        {calls_reclaim || !needs_new_edits,
+        {has_wide_counter, "the 64-bit local_replica_id in sto/sync_util.hh"},
+        {has_wide_transaction, "the 64-bit tid_unique_ in sto/Transaction.hh"},
+        {declares_reclaim, "the member reclaim in sto/multiversion.hh"},
+        {calls_reclaim,
          "the call of reclaim directly before lazyReclaim in sto/multiversion.hh"},
         {!reclaims_twice, "the else between reclaim and lazyReclaim in sto/multiversion.hh"},
-        {versions_deletes || !needs_new_edits,
+        {versions_deletes,
          "the new version after a delete in sto/MassTrans.hh"},
+        {guards_empty_leaves, "the test for an empty leaf in masstree/masstree_struct.hh"},
+        {frees_in_order, "the order of freeing in masstree/kvthread.cc"},
         {!misreads_leaves, "the index of the last key in the leaf in masstree/masstree_struct.hh"},
         {removal.faulty.empty(), removal.faulty.c_str()},
     };
     std::string names;
+    const auto add = [&](const std::string& name) { names += (names.empty() ? "" : "; ") + name; };
     for (const auto& [is_made, name] : edits) {
-      if (!is_made) names += (names.empty() ? "" : "; ") + std::string(name);
+      if (!is_made) add(name);
     }
+    for (const std::string& place : removal.missing) add("the edit of " + place);
     return names;
   }
 };
@@ -166,7 +135,6 @@ inline void observe_transactions(mbta_wrapper& database, Edits& edits) {
   run(true);
   edits.versions_deletes = observe().word != word_before;
   set_reclaim(&Executor::retire_previous_version, 0);
-  rows_own_old_versions = !edits.calls_reclaim;
 
   edits.exposes_batch = pending_batch != nullptr;
   if (edits.exposes_batch) pending_batch->resetMemory();

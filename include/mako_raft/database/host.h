@@ -18,7 +18,6 @@
 #include "../failover.h"
 #include "../streamed_snapshots.h"
 #include "batch.h"
-#include "edits.h"
 #include "gate.h"
 #include "load.h"
 #include "node_pool.h"
@@ -35,12 +34,10 @@
 namespace mako_raft::detail {
 
 constexpr const char* kReplicaFailed = "the replica failed; see the messages above";
-constexpr const char* kTimestampsUsedUp =
-    "Mako's timestamps are used up; without wide timestamps (docs/mako.md) they last for 420 "
-    "million transactions";
+constexpr const char* kTimestampsUsedUp = "Mako's timestamps are used up";
 
-// The log after which timestamps may exceed kNarrowLimit. The header of version 0.3.0 takes it for
-// a truncated batch and stops its replica, instead of replaying the later logs wrongly.
+// The log after which timestamps may exceed kNarrowLimit. A replica of 0.7.0 that was built without
+// the edits for them stops at it, instead of replaying the later logs wrongly.
 constexpr std::string_view kWideMarker = "wide timestamps";
 
 // The other logs are markers.
@@ -57,7 +54,6 @@ inline uint32_t snapshot_threads() {
 }
 
 struct HostSettings {
-  Edits edits;
   std::chrono::milliseconds flush_interval;
   size_t max_pending_bytes;
 };
@@ -65,11 +61,10 @@ struct HostSettings {
 class Host : public FailoverHost {
  public:
   Host(abstract_db& database, Schema& schema, const HostSettings& settings)
-      : has_new_edits_(settings.edits.calls_reclaim),
-        flush_interval_(settings.flush_interval),
+      : flush_interval_(settings.flush_interval),
         schema_(schema),
         tables_(database, snapshot_threads()),
-        purger_(tables_, mako_raft_partitions(), settings.edits.allows_purging(), &replay_floor),
+        purger_(tables_, mako_raft_partitions(), &replay_floor),
         gate_(settings.max_pending_bytes) {
     for (uint32_t id = 0; id < mako_raft_partitions(); ++id) {
       partitions_.emplace_back(id, epoch_, gate_);
@@ -140,7 +135,7 @@ class Host : public FailoverHost {
     // The initial rows depend on nothing, and must not wait for the partitions that are still idle.
     if (is_loader_thread || !has_transactions(log)) return 0;
     const uint64_t newest = widen(last_timestamp_bits(log), latest_timestamp());
-    partitions_.at(partition).note_batch(log, newest, has_new_edits_);
+    partitions_.at(partition).note_batch(log, newest);
     return newest;
   }
 
@@ -165,7 +160,6 @@ class Host : public FailoverHost {
     flushed_early_ = 0;
     epoch_.begin();
     try {
-      if (server_) server_->begin_epoch();
     } catch (const CallError& error) {
       fail(error.what());
     }
@@ -190,7 +184,7 @@ class Host : public FailoverHost {
     }
   }
 
-  bool has_undo() const override { return has_new_edits_; }
+  bool has_undo() const override { return true; }
 
   void undo(uint64_t cut) override {
     const uint64_t kept = std::max(cut, undo_floor_.load());
@@ -375,7 +369,7 @@ class Host : public FailoverHost {
   void note_watermark(const CommittedLog& own) {
     if (own.cut == MAKO_RAFT_NO_CUT) outcomes_.note_durable(own.timestamp);
     announce_outcomes();
-    // With only the edits of version 0.3.0, Mako frees the row versions below this.
+    // Mako's own code reads this copy.
     sync_util::sync_logger::setSingleWatermark(static_cast<uint32_t>(watermark()));
   }
 
@@ -383,20 +377,15 @@ class Host : public FailoverHost {
     is_marked_wide_ = is_marked;
     // No replica of a cluster has ever had narrow timestamps.
     const bool is_wide = is_marked || static_cast<bool>(epoch_.cluster());
-    if (is_wide && !has_new_edits_) {
-      throw std::runtime_error(
-          "the shard has passed 420 million transactions, so this Mako needs the edits for wide "
-          "timestamps in docs/mako.md");
-    }
     is_wide_ = is_wide;
     const uint64_t limit = is_wide ? kWideLimit : kNarrowLimit;
-    mako_raft_set_timestamp_limit(has_new_edits_ ? kWideLimit : kNarrowLimit, limit);
+    mako_raft_set_timestamp_limit(kWideLimit, limit);
     gate_.set_limit(limit);
   }
 
   // The workers wait meanwhile, and the library tells the operator which member they wait for.
   void pass_limit() {
-    if (!has_new_edits_ || is_wide_) return fail(kTimestampsUsedUp);
+    if (is_wide_) return fail(kTimestampsUsedUp);
     if (mako_raft_timestamp_limit() <= kNarrowLimit) return;
     if (mako_raft_submit(kWideMarker.data(), kWideMarker.size(), 0, nullptr, nullptr) ==
         MAKO_RAFT_OK) {
@@ -408,8 +397,6 @@ class Host : public FailoverHost {
   // sees. Only partition 0 calls it.
   void note_stored(uint64_t newest) { newest_stored_ = std::max(newest_stored_.load(), newest); }
 
-  // Mako can undo, and has wide timestamps.
-  const bool has_new_edits_;
   const std::chrono::milliseconds flush_interval_;
   const int id_offset_ = table_id_offset();
   Schema& schema_;

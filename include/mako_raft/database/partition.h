@@ -28,8 +28,6 @@ class alignas(64) Partition : public std::mutex {
  public:
   struct KeptBatch {
     uint64_t newest_timestamp;
-    size_t size;
-    // Empty if Mako cannot undo.
     std::string bytes;
   };
 
@@ -80,10 +78,10 @@ class alignas(64) Partition : public std::mutex {
 
   // Sees every batch on its way to the library, whether or not it is accepted. In a cluster,
   // where a batch promises nothing, helpers call it without the lock.
-  void note_batch(std::string_view batch, uint64_t newest_timestamp, bool keeps_it) {
+  void note_batch(std::string_view batch, uint64_t newest_timestamp) {
     if (!epoch_.cluster()) submitted_ = newest_timestamp;
     newest_batch_ = newest_timestamp;
-    KeptBatch kept = {newest_timestamp, batch.size(), std::string(keeps_it ? batch : "")};
+    KeptBatch kept = {newest_timestamp, std::string(batch)};
     const std::lock_guard<std::mutex> guard(kept_mutex_);
     gate_.add_pending(batch.size());
     kept_.push_back(std::move(kept));
@@ -94,7 +92,7 @@ class alignas(64) Partition : public std::mutex {
   bool release(uint64_t stable) {
     std::unique_lock<std::mutex> lock(kept_mutex_);
     for (; !kept_.empty() && kept_.front().newest_timestamp <= stable; kept_.pop_front()) {
-      gate_.remove_pending(kept_.front().size);
+      gate_.remove_pending(kept_.front().bytes.size());
     }
     const bool has_batches = !kept_.empty();
     lock.unlock();
@@ -104,7 +102,7 @@ class alignas(64) Partition : public std::mutex {
   // Needs no lock.
   std::deque<KeptBatch> take_kept_batches() {
     const std::lock_guard<std::mutex> guard(kept_mutex_);
-    for (const KeptBatch& batch : kept_) gate_.remove_pending(batch.size);
+    for (const KeptBatch& batch : kept_) gate_.remove_pending(batch.bytes.size());
     return std::exchange(kept_, {});
   }
 

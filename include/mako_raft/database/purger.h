@@ -34,14 +34,13 @@ class Purger {
     kBusy,
   };
 
-  // Without `is_safe`, it purges nothing.
-  Purger(Tables& tables, uint32_t partitions, bool is_safe, std::function<uint64_t()> floor)
-      : tables_(tables), is_safe_(is_safe), floor_(std::move(floor)), queues_(partitions) {}
+  Purger(Tables& tables, uint32_t partitions, std::function<uint64_t()> floor)
+      : tables_(tables), floor_(std::move(floor)), queues_(partitions) {}
 
   // For each marker. The first has the tables searched for the rows that were deleted before it.
   void note_marker(uint64_t timestamp) {
     uint64_t never = kNever;
-    if (is_safe_ && purges_from_.compare_exchange_strong(never, timestamp)) needs_sweep_ = true;
+    if (purges_from_.compare_exchange_strong(never, timestamp)) needs_sweep_ = true;
   }
 
   // Call it after the row has been written.
@@ -56,7 +55,7 @@ class Purger {
   // old contents does not hold for those.
   [[nodiscard]] std::unique_lock<std::shared_mutex> begin_load(bool is_marked) {
     std::unique_lock<std::shared_mutex> lock(load_mutex_);
-    purges_from_ = is_safe_ && is_marked ? 0 : kNever;
+    purges_from_ = is_marked ? 0 : kNever;
     needs_sweep_ = false;
     unswept_ = {};
     for (Queue& queue : queues_) {
@@ -130,7 +129,6 @@ class Purger {
   }
 
   Tables& tables_;
-  const bool is_safe_;
   const std::function<uint64_t()> floor_;
   std::vector<Queue> queues_;
   std::shared_mutex load_mutex_;

@@ -19,7 +19,7 @@
 
 namespace mako_raft::detail {
 
-// Version 0.3.0 loads only the narrow format, so a shard keeps it for as long as it can.
+// A shard keeps the narrow format for as long as it can, because its digests depend on it.
 constexpr uint32_t kNarrowFormat = 0x4d4b0001;
 constexpr uint32_t kWideFormat = 0x4d4b0002;
 // From the shard's first TableMarker on.

@@ -96,7 +96,7 @@ class Tables {
   void erase(int table, std::string_view key) {
     with_row(table, key, [&](StoredRow* stored) {
       if (stored == nullptr) return;
-      free_versions(*stored);
+      free_newest_version(*stored);
       unlink(table, key);
     });
   }
@@ -105,7 +105,7 @@ class Tables {
   void rewind(int table, std::string_view key, uint64_t cut) {
     with_row(table, key, [&](StoredRow* stored) {
       if (stored == nullptr || rewind_versions(*stored, cut)) return;
-      free_versions(*stored);
+      free_newest_version(*stored);
       unlink(table, key);
     });
   }

@@ -25,10 +25,6 @@ namespace mako_raft::detail {
 
 using StoredRow = versioned_str_struct;
 
-// With only the edits of version 0.3.0, a row owns its old versions and Mako frees them. Otherwise
-// they belong to a RetiredVersions.
-inline bool rows_own_old_versions = true;
-
 class Version {
  public:
   Version(char* bytes, size_t size) : bytes_(bytes), size_(size) {}
@@ -132,16 +128,8 @@ inline void show_version(StoredRow& row, Version version) {
   row.set_length(static_cast<int>(version.size()));
 }
 
-// The row is unusable until it is assigned or erased.
-inline void free_versions(StoredRow& row) {
-  Version version(row);
-  while (rows_own_old_versions && version.has_previous()) {
-    const Version previous = version.previous();
-    version.free(row);
-    version = previous;
-  }
-  version.free(row);
-}
+// The row is unusable until it is assigned or erased. Its old versions belong to a RetiredVersions.
+inline void free_newest_version(StoredRow& row) { Version(row).free(row); }
 
 // Mako releases rows and versions with free.
 inline void* allocate(size_t size) {
@@ -164,7 +152,7 @@ inline void assign_row(StoredRow& row, std::string_view value, uint64_t timestam
   const size_t size = Version::size_of(value);
   const bool fits = size <= static_cast<size_t>(row.capacity());
   char* const bytes = fits ? Version::own_buffer(row) : static_cast<char*>(allocate(size));
-  free_versions(row);
+  free_newest_version(row);
   const Version version(bytes, size);
   version.assign(value, timestamp);
   show_version(row, version);

@@ -18,7 +18,6 @@
 #include "../schema.h"
 #include "connection.h"
 #include "epoch.h"
-#include "legacy_port.h"
 #include "messages.h"
 
 namespace mako_raft::detail {
@@ -53,11 +52,6 @@ class Caller {
   // `write`, it throws TableMismatch if the shards number their tables differently.
   Message read(uint32_t shard, const Message& request) {
     require_connection(shard);
-    if (request.kind == Kind::kScan && !peers_[shard].can_scan) {
-      throw std::runtime_error("the leader of shard " + std::to_string(shard) +
-                               " has the headers of version 0.4.0, so its tables cannot be "
-                               "scanned; upgrade all shards first");
-    }
     involve(shard);
     Message reply = send(shard, request) ? receive(shard) : Message{Kind::kRefused};
     if (reply.kind == Kind::kRefused) doom();
@@ -147,7 +141,6 @@ class Caller {
     std::unique_ptr<Connection> connection;
     uint64_t epoch = 0;
     bool is_greeted = false;
-    bool can_scan = false;
     // Its helper has been asked to lock rows for the present transaction.
     bool may_hold_locks = false;
     std::map<std::pair<int, std::string>, std::pair<WriteKind, std::string>> writes;
@@ -251,16 +244,13 @@ class Caller {
     }
     const Message reply = greet(shard);
     peer.is_greeted = reply.kind == Kind::kDone;
-    peer.can_scan = !reply.fields.empty();
     if (peer.is_greeted) return true;
     has_met_unavailable_shard_ = true;
-    // Only a channel stays open after a refusal.
-    if (!epoch_.cluster().accepts_channels(shard)) peer.connection.reset();
     if (reply.kind == Kind::kTablesDiffer) throw TableMismatch(reply.fields);
     if (Clock::now() >= peer.warn_at && epoch_.is_running()) {
       peer.warn_at = Clock::now() + std::chrono::seconds(10);
       warn("transactions with shard " + std::to_string(shard) + " abort, because its leader " +
-           describe_leader(shard) + " takes no calls: " + reply.fields);
+           epoch_.cluster().leader(shard).name + " takes no calls: " + reply.fields);
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
     return false;
@@ -284,16 +274,8 @@ class Caller {
   }
 
   std::unique_ptr<Connection> dial(uint32_t shard) const {
-    const Cluster& cluster = epoch_.cluster();
-    if (!cluster.accepts_channels(shard)) return LegacyConnection::dial(cluster, shard);
-    return std::make_unique<ChannelConnection>(
-        cluster.open_channel(shard, epoch_.number(), partition_));
-  }
-
-  std::string describe_leader(uint32_t shard) const {
-    const std::string name = epoch_.cluster().leader(shard).name;
-    return epoch_.cluster().accepts_channels(shard) ? name
-                                                    : "at " + CallAddress(shard, name).text();
+    return std::make_unique<Connection>(
+        epoch_.cluster().open_channel(shard, epoch_.number(), partition_));
   }
 
   static void warn(const std::string& text) { mako_raft_log(/*level=*/2, text.c_str()); }

@@ -32,46 +32,33 @@ enum class Wait : uint8_t {
 // The methods throw std::runtime_error.
 class Connection {
  public:
-  Connection() = default;
-  Connection(const Connection&) = delete;
-  Connection& operator=(const Connection&) = delete;
-  virtual ~Connection() = default;
+  explicit Connection(Channel channel) : channel_(std::move(channel)) {}
 
-  virtual uint64_t epoch() const = 0;
+  uint64_t epoch() const { return channel_.epoch(); }
+
   // If it throws, the other side does not get the message.
-  virtual void send(const Message& message) = 0;
-  // Leaves the clock alone, because the sender has not been admitted yet.
-  virtual Message receive_first(Wait wait) = 0;
-  // Wakes the thread that waits on it. Any thread may call it.
-  virtual void shut_down() const = 0;
-
-  // Raises this process's clock to the sender's, so every later timestamp is above those of the
-  // rows that the sender has read or locked.
-  Message receive(Wait wait) {
-    Message message = receive_first(wait);
-    continue_after(message.sender_clock);
-    return message;
-  }
-};
-
-class ChannelConnection final : public Connection {
- public:
-  explicit ChannelConnection(Channel channel) : channel_(std::move(channel)) {}
-
-  uint64_t epoch() const override { return channel_.epoch(); }
-
-  void send(const Message& message) override {
+  void send(const Message& message) const {
     const std::string bytes = message.encode();
     channel_.send(bytes.data(), bytes.size(), kCallTimeout);
   }
 
-  Message receive_first(Wait wait) override {
+  // Leaves the clock alone, because the sender has not been admitted yet.
+  Message receive_first(Wait wait) const {
     if (wait == Wait::kUntilClosed) return Message::decode(channel_.next_call());
     const auto timeout = wait == Wait::kForAnswer ? kCallTimeout : std::chrono::milliseconds::max();
     return Message::decode(channel_.receive(timeout));
   }
 
-  void shut_down() const override { channel_.close(); }
+  // Raises this process's clock to the sender's, so every later timestamp is above those of the
+  // rows that the sender has read or locked.
+  Message receive(Wait wait) const {
+    Message message = receive_first(wait);
+    continue_after(message.sender_clock);
+    return message;
+  }
+
+  // Wakes the thread that waits on it. Any thread may call it.
+  void shut_down() const { channel_.close(); }
 
  private:
   const Channel channel_;

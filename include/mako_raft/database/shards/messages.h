@@ -20,8 +20,8 @@
 namespace mako_raft::detail {
 
 enum class Kind : uint8_t {
-  // The first message, with a Greeting. Since version 0.5.0, kCallVersion and the names of the
-  // tables that the caller has opened in that shard follow, and the reply has kCallVersion too.
+  // The first message, with a Greeting, kCallVersion and the names of the tables that the caller
+  // has opened in that shard. The reply has kCallVersion too.
   kHello,
   // A table and a key.
   kGet,
@@ -38,10 +38,8 @@ enum class Kind : uint8_t {
   // The replies. That to a read has the value.
   kDone,
   kAbsent,
-  // The helper has aborted its part. It adds a reason unless that was a conflict. Up to version
-  // 0.5.0, helpers add none and workers ignore it.
+  // The helper has aborted its part. It adds a reason unless that was a conflict.
   kRefused,
-  // Version 0.4.0 ends the epoch on the later kinds, so they need a kCallVersion from the peer.
   // A table, a first key, an end key or an empty one, and a number of rows. The reply has the key
   // and the value of each row, and then an empty key if the range may have more.
   kScan,

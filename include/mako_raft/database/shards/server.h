@@ -9,7 +9,6 @@
 #include <mako.hh>
 #include <memory>
 #include <mutex>
-#include <optional>
 #include <stdexcept>
 #include <string>
 #include <thread>
@@ -20,7 +19,6 @@
 #include "../schema.h"
 #include "connection.h"
 #include "helper.h"
-#include "legacy_port.h"
 
 namespace mako_raft::detail {
 
@@ -47,30 +45,12 @@ class Server {
   // Ends the threads. `wait_until_idle` can still be called.
   void stop() {
     if (has_ended_.exchange(true)) return;
-    legacy_listener_.reset();
     epoch_.cluster().set_accepts_channels(false);
     acceptor_.join();
     for (Slot& slot : slots_) {
-      assign(slot, nullptr, false);
+      assign(slot, nullptr);
       slot.thread.join();
     }
-  }
-
-  // Call it in the start callback. It throws CallError if the port of version 0.4.0 is needed, and
-  // is taken.
-  void begin_epoch() {
-    const Cluster& cluster = epoch_.cluster();
-    bool has_channels = true;
-    for (uint32_t shard = 0; shard < cluster.shards() && epoch_.number() > 0; ++shard) {
-      has_channels &= cluster.accepts_channels(shard);
-    }
-    if (has_channels) return legacy_listener_.reset();
-    if (legacy_listener_) return;
-    legacy_listener_.emplace(cluster,
-                             [this](std::shared_ptr<Connection> connection, const Message& hello) {
-                               if (Slot* const slot = greet(*connection, hello))
-                                 assign(*slot, std::move(connection), true);
-                             });
   }
 
   // See Helper::wait_until_idle.
@@ -93,14 +73,12 @@ class Server {
     std::condition_variable assigned;
     // The worker's newest connection, until it has ended.
     std::shared_ptr<Connection> connection;
-    bool is_greeted = false;
   };
 
-  static void assign(Slot& slot, std::shared_ptr<Connection> connection, bool is_greeted) {
+  static void assign(Slot& slot, std::shared_ptr<Connection> connection) {
     const std::lock_guard<std::mutex> guard(slot.mutex);
     if (slot.connection) slot.connection->shut_down();
     slot.connection = std::move(connection);
-    slot.is_greeted = is_greeted;
     slot.assigned.notify_one();
   }
 
@@ -111,9 +89,8 @@ class Server {
       slot.assigned.wait(lock, [&] { return has_ended_ || slot.connection; });
       if (has_ended_) return;
       const std::shared_ptr<Connection> connection = slot.connection;
-      const bool is_greeted = slot.is_greeted;
       lock.unlock();
-      if (is_greeted || await_greeting(*connection)) slot.helper.serve(*connection);
+      if (await_greeting(*connection)) slot.helper.serve(*connection);
       lock.lock();
       if (slot.connection == connection) slot.connection.reset();
     }
@@ -128,9 +105,9 @@ class Server {
     while (Channel channel = epoch_.cluster().accept_channel()) {
       const uint32_t shard = channel.shard();
       const uint32_t partition = channel.tag();
-      auto connection = std::make_shared<ChannelConnection>(std::move(channel));
+      auto connection = std::make_shared<Connection>(std::move(channel));
       if (partition < partitions_) {
-        assign(slot_of(shard, partition), std::move(connection), false);
+        assign(slot_of(shard, partition), std::move(connection));
         continue;
       }
       try {
@@ -145,28 +122,26 @@ class Server {
   bool await_greeting(Connection& connection) {
     try {
       for (;;) {
-        if (greet(connection, connection.receive_first(Wait::kUntilClosed)) != nullptr) return true;
+        if (greet(connection, connection.receive_first(Wait::kUntilClosed))) return true;
       }
     } catch (const std::runtime_error&) {
       return false;
     }
   }
 
-  // Returns the worker's slot if the greeting is accepted.
-  Slot* greet(Connection& connection, const Message& hello) {
+  // Returns whether the greeting is accepted.
+  bool greet(Connection& connection, const Message& hello) {
     if (hello.kind != Kind::kHello) throw CallError("a message is out of turn");
     ByteReader fields(hello.fields);
     const auto greeting = fields.number<Greeting>();
     const Message reply = answer(greeting, connection.epoch(), fields);
     connection.send(reply);
-    return reply.kind == Kind::kDone ? &slot_of(greeting.from_shard, greeting.partition) : nullptr;
+    return reply.kind == Kind::kDone;
   }
 
   Message answer(const Greeting& greeting, uint64_t epoch, ByteReader rest) {
     if (const char* const objection = objection_to(greeting, epoch))
       return {Kind::kRefused, objection};
-    // Version 0.4.0 does not name its tables.
-    if (rest.at_end()) return {Kind::kDone};
     rest.number<uint32_t>();
     try {
       if (!schema_.admit(greeting.from_shard, decode_names(rest))) {
@@ -199,7 +174,6 @@ class Server {
   std::atomic<bool> has_ended_{false};
   std::deque<Slot> slots_;
   std::thread acceptor_;
-  std::optional<LegacyListener> legacy_listener_;
 };
 
 }  // namespace mako_raft::detail

@@ -89,13 +89,6 @@ const DBTEST: &[Place] = &[
                  if (const auto status = mako_raft::run_dbtest(mako_raft::kTimed)) { return *status; }\n\
                  }\n\
                  #endif",
-                // Up to release 0.6.0.
-                "#ifdef MAKO_USE_RAFT\n\
-                 if (is_replicated) return mako_raft::run_dbtest();\n\
-                 #endif",
-                "#ifdef MAKO_USE_RAFT\n\
-                 if (is_replicated) { return mako_raft::run_dbtest(); }\n\
-                 #endif",
                 "if (is_replicated) return mako_raft::run_dbtest();",
                 "if (is_replicated) { return mako_raft::run_dbtest(); }",
             ],

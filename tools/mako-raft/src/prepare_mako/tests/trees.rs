@@ -4,11 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use super::super::edits::DBTEST_FILE;
-use super::super::record::Versions;
 use super::super::requirements::NAMES;
 use super::super::Mode::{Failover, ReplicationOnly, Undo};
 use super::super::{cmake, record, run_with, startup, tokens};
-use super::{sources, with_required_names, Model, BUILD, PLACES};
+use super::{sources, Model, BUILD, PLACES};
 
 #[test]
 fn a_tree_with_only_paxos_gets_the_option_before_its_first_use() {
@@ -145,42 +144,5 @@ fn the_required_names_follow_the_headers() {
             let detection = format!("decltype(settings.{name}(");
             assert!(headers.contains(&detection), "{name} is neither required nor detected");
         }
-    }
-}
-
-/// The file is the record that release 0.6.0 left in the model, and must never be regenerated.
-#[test]
-fn a_tree_of_32ddbe0b_can_be_prepared_again_and_undone() {
-    const NODE_VERSIONS: &str = "src/mako/masstree/nodeversion.hh";
-    let recorded = include_str!("record_32ddbe0b.txt");
-    let files = record::parse(recorded).unwrap();
-    let tree = |version: fn(&Versions) -> &String| {
-        let texts =
-            files.iter().map(|(path, entries)| (path.clone(), version(&entries[0]).clone()));
-        // That release left the other files as they were.
-        let mut tree = sources('+');
-        tree.extend(with_required_names(texts.collect()));
-        // Its model had only the first of the two classes in this file.
-        let second_class =
-            sources('+')[NODE_VERSIONS].split_inclusive("};\n").nth(1).unwrap().to_owned();
-        *tree.get_mut(NODE_VERSIONS).unwrap() += &second_class;
-        Model::with(tree)
-    };
-    for is_prepared_again in [false, true] {
-        let model = tree(|file| &file.prepared);
-        model.write(record::PATH, recorded);
-        if is_prepared_again {
-            // Its build file is that of today, which ctest/foreign builds with the package.
-            let output = model.run(Failover);
-            let changed: Vec<_> =
-                output.lines().filter_map(|it| it.strip_prefix("Changed ")).collect();
-            let [dbtest, client] = ["src/mako/benchmarks/dbtest.cc", "src/mako/lib/shardClient.cc"];
-            assert_eq!(changed, [startup::PATH, dbtest, client, NODE_VERSIONS]);
-            for path in changed {
-                assert_eq!(model.read(path), sources('-')[path]);
-            }
-        }
-        model.run(Undo);
-        assert_eq!(model.contents(), tree(|file| &file.original).contents());
     }
 }

@@ -14,7 +14,7 @@ cases! {
     a_worker_executes_on_a_stand_in,
     an_idle_worker_needs_no_timer_on_a_stand_in,
     dbtest_header_failover_on_a_stand_in,
-    a_stand_in_passes_the_narrow_limit_once_every_member_is_wide,
+    a_stand_in_passes_the_narrow_limit,
     the_example_bank_keeps_its_durable_transactions_on_a_stand_in,
     the_example_bank_spans_three_shards_on_a_stand_in,
     the_example_bank_restarts_on_a_stand_in,
@@ -25,9 +25,9 @@ cases! {
 }
 
 pub(super) const EXECUTES: &str = "executes";
-/// `dbtest` with the edits of the manual, and with those of version 0.3.0.
-pub(super) const WIDE: &str = "mako_dbtest";
-pub(super) const NARROW: &str = "mako_dbtest_narrow";
+/// `dbtest` on the stand-ins for Mako's two trees.
+pub(super) const DBTEST: &str = "mako_dbtest";
+pub(super) const OLDER_DBTEST: &str = "mako_dbtest_3f2c08ec";
 
 fn a_worker_executes_on_a_stand_in() {
     run_worker_tests(&[]);
@@ -58,65 +58,52 @@ fn dbtest_header_failover_on_a_stand_in() {
         (["2", "2"], "2 shards, but raft.cluster is not set"),
         (["1", "3"], "must equal the number of partitions"),
     ] {
-        let mut command = command(&shard, 0, WIDE);
+        let mut command = command(&shard, 0, DBTEST);
         assert_fails(&mut shard, 0, command.args(arguments), message);
     }
-    for edit in ["pending_batch", "reclaim", "else", "delete"] {
-        let mut command = command(&shard, 0, WIDE);
+    for (edit, name) in [
+        ("pending_batch", "pending_batch"),
+        ("reclaim", "reclaim"),
+        ("else", "else"),
+        ("delete", "delete"),
+        ("empty_leaf", "masstree_struct.hh"),
+        ("free_order", "kvthread.cc"),
+    ] {
+        let mut command = command(&shard, 0, DBTEST);
         let log = assert_fails(&mut shard, 0, command.env("STAND_IN_LACKS", edit), "lacks edits");
         let names = log.split_once("describes: ").unwrap().1.lines().next().unwrap();
-        assert!(names.contains(edit) && !names.contains(';'), "{names}");
+        assert!(names.contains(name) && !names.contains(';'), "{names}");
         assert!(names.contains("mako-raft prepare-mako"), "{names}");
     }
     fail_over(&mut shard);
 
     shard.configure(1, 2);
-    let mut narrow = command(&shard, 0, NARROW);
-    narrow.env("STAND_IN_COUNTER", "419999300");
-    let log = assert_fails(&mut shard, 0, &narrow, "timestamps are used up");
-    assert!(log.contains("only the edits of version 0.3.0"), "{log}");
-
     // A replica that cannot replay a log exits.
     shard.set("MAKO_RAFT_DATA_DIR", shard.path("alone").display());
-    let mut writer = command(&shard, 0, WIDE);
+    let mut writer = command(&shard, 0, DBTEST);
     shard[0].start(writer.env("SUBMIT_BAD_LOG", "1").env("DIE_WHILE_LOADING", "1"));
     shard.shut_down(0);
-    let reader = command(&shard, 0, WIDE);
+    let reader = command(&shard, 0, DBTEST);
     assert_fails(&mut shard, 0, &reader, "dbtest: the replica failed");
 }
 
-fn a_stand_in_passes_the_narrow_limit_once_every_member_is_wide() {
+fn a_stand_in_passes_the_narrow_limit() {
     let mut shard = Terminals::create();
     shard.set("MAKO_RAFT_ELECTION_MS", 3000);
     shard.set("STAND_IN_COUNTER", 419_998_900);
     shard.configure(3, 2);
-    [WIDE, WIDE, NARROW].into_iter().enumerate().for_each(|(i, it)| start(&mut shard, i, it));
-    shard.await_line(0, EXECUTES);
-    wait::for_value("the workers to wait at the limit", shard.timeout(), || {
-        let (code, text) = shard.status();
-        (code == Some(3) && text.contains("100 % of the timestamps that the host of p2"))
-            .then_some(())
-    });
-    shard.tool("snapshot -P p2");
+    ALL.into_iter().for_each(|i| start(&mut shard, i, DBTEST));
+    // The limit is 1,100 transactions away, and each line stands for 300.
+    (0..4).for_each(|_| shard.await_line(0, EXECUTES));
     shard.tool("check");
 
+    // It replays the marker, and the other replica loads a wide snapshot.
     shard[2].kill();
-    start(&mut shard, 2, WIDE);
-    shard.await_line(0, EXECUTES);
-    shard.tool("status --wait 60");
-    assert!(!shard.status().1.contains("timestamps"));
-    shard.tool("check");
-
-    // It loads the narrow snapshot, and meets the marker after it.
-    shard[2].kill();
-    let mut narrow = command(&shard, 2, NARROW);
-    narrow.env("MAKO_RAFT_DATA_DIR", shard.data_dir(2));
-    assert_fails(&mut shard, 2, &narrow, "needs the edits for wide timestamps");
-    start(&mut shard, 2, WIDE);
+    start(&mut shard, 2, DBTEST);
     shard.tool("status --wait 60");
     shard.tool("snapshot -P p1");
     shard[1].kill();
-    start(&mut shard, 1, WIDE);
+    start(&mut shard, 1, DBTEST);
     shard.tool("status --wait 60");
     shard.tool("check");
     (0..3).for_each(|i| shard[i].kill());
@@ -254,13 +241,13 @@ fn dbtest_names_an_error_inside_a_stand_in() {
     let mut shard = Terminals::create();
     shard.configure(1, 2);
     for thread in ["loader", "worker"] {
-        let mut command = command(&shard, 0, WIDE);
+        let mut command = command(&shard, 0, DBTEST);
         command.env("THROW_IN", thread);
         assert_fails(&mut shard, 0, &command, "dbtest: this thread is a worker already");
     }
     for (workers, message) in [(18, "dbtest: cannot open the table"), (63, "at most 62 workers")] {
         shard.configure(1, workers);
-        let mut command = command(&shard, 0, WIDE);
+        let mut command = command(&shard, 0, DBTEST);
         command.arg("1").arg(workers.to_string()).env("EXTRA_TABLESPACE", "1");
         assert_fails(&mut shard, 0, &command, message);
     }
@@ -282,7 +269,7 @@ fn run_dbtest_on_two_shards(partitions: usize) {
         shard.configure_shard(number, 1, partitions);
     }
     for shard in &mut shards {
-        let mut command = command(shard, 0, WIDE);
+        let mut command = command(shard, 0, DBTEST);
         shard[0].start(command.arg("2").arg(partitions.to_string()));
     }
     shards.iter().for_each(|shard| shard.await_line(0, EXECUTES));
@@ -297,17 +284,17 @@ fn run_dbtest_on_two_shards(partitions: usize) {
 
 fn fail_over(shard: &mut Terminals) {
     // The second leader has to complete the initial load.
-    let mut first = command(shard, 0, WIDE);
+    let mut first = command(shard, 0, DBTEST);
     first.env("MAKO_RAFT_DATA_DIR", shard.data_dir(0)).env("DIE_WHILE_LOADING", "1");
     shard[0].start(&first);
-    start(shard, 1, WIDE);
-    start(shard, 2, WIDE);
+    start(shard, 1, DBTEST);
+    start(shard, 2, DBTEST);
     shard.await_line(0, "dies");
     shard.await_any(&[1, 2], EXECUTES);
     shard.shut_down(0);
 
     // It is the preferred leader, so it gets leadership back.
-    start(shard, 0, WIDE);
+    start(shard, 0, DBTEST);
     shard.await_line(0, EXECUTES);
     shard.tool("status --wait 60");
     shard.tool("snapshot -P p1");
@@ -316,7 +303,7 @@ fn fail_over(shard: &mut Terminals) {
     // A leadership transfer, and a restart from the snapshot.
     shard.tool("transfer --to p2");
     shard[1].kill();
-    start(shard, 1, WIDE);
+    start(shard, 1, DBTEST);
     shard.tool("status --wait 60");
     shard.tool("check");
 
@@ -324,7 +311,7 @@ fn fail_over(shard: &mut Terminals) {
     shard.take_lines(0).chain(shard.take_lines(1)).for_each(drop);
     shard[2].kill();
     shard.await_any(&[0, 1], EXECUTES);
-    start(shard, 2, WIDE);
+    start(shard, 2, DBTEST);
     shard.await_line(2, EXECUTES);
     shard.tool("status --wait 60");
     shard.tool("check");

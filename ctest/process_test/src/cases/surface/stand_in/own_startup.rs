@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::assert_fails;
-use super::failover::{command, NARROW, WIDE};
+use super::failover::{command, DBTEST, OLDER_DBTEST};
 use crate::harness::{topology, wait};
 use crate::terminals::{Terminals, ALL};
 
@@ -29,14 +29,14 @@ fn create_shard() -> Terminals {
 }
 
 fn replication_only(shard: &Terminals, i: usize) -> Command {
-    let mut command = command(shard, i, WIDE);
+    let mut command = command(shard, i, DBTEST);
     command.env("REPLICATION_ONLY", "1");
     command
 }
 
 /// `dbtest` leaves several shards without a cluster file to Mako's own code.
 fn without_cluster_file(shard: &Terminals, i: usize) -> Command {
-    let mut command = command(shard, i, NARROW);
+    let mut command = command(shard, i, OLDER_DBTEST);
     command.args(["2", "2"]);
     command
 }

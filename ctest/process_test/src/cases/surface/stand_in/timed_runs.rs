@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use super::failover::{command, start, EXECUTES, WIDE};
+use super::failover::{command, start, DBTEST, EXECUTES};
 use super::{assert_fails, create_cluster};
 use crate::terminals::{Terminals, ALL};
 
@@ -29,7 +29,7 @@ fn start_shard(seconds: &str) -> Terminals {
     shard.set("MAKO_RAFT_ELECTION_MS", 1000);
     shard.configure(3, 2);
     for i in ALL {
-        start(&mut shard, i, WIDE);
+        start(&mut shard, i, DBTEST);
     }
     shard
 }
@@ -58,7 +58,7 @@ fn a_timed_dbtest_ends_and_runs_again_on_a_stand_in() {
     let restart = Instant::now();
     shard.set(SECONDS, 6);
     for i in ALL {
-        start(&mut shard, i, WIDE);
+        start(&mut shard, i, DBTEST);
     }
     shard.await_any(&ALL, EXECUTES);
     for i in [2, 1, 0] {
@@ -77,7 +77,7 @@ fn a_timed_dbtest_ends_after_a_failover_on_a_stand_in() {
 
     // It gets the leadership back, and must keep to the end of the shard's run.
     shard.set(SECONDS, 1000);
-    start(&mut shard, 0, WIDE);
+    start(&mut shard, 0, DBTEST);
     shard.await_line(0, REPORTS);
     shard.shut_down_all();
 }
@@ -109,8 +109,8 @@ fn a_dbtest_fails_if_its_report_counts_dropped_transactions() {
     shard.await_line(0, EXECUTES);
     shard.await_line(0, EXECUTES);
     shard[0].set_frozen(true);
-    start(&mut shard, 1, WIDE);
-    start(&mut shard, 2, WIDE);
+    start(&mut shard, 1, DBTEST);
+    start(&mut shard, 2, DBTEST);
     shard.await_any(&[1, 2], EXECUTES);
     shard[0].set_frozen(false);
     shard.await_log(0, "the host has undone its dropped transactions");
@@ -129,7 +129,7 @@ fn a_timed_dbtest_ends_in_a_cluster_on_a_stand_in() {
     for shard in &mut shards {
         shard.set("TIMED", 1);
         for i in ALL {
-            let mut command = command(shard, i, WIDE);
+            let mut command = command(shard, i, DBTEST);
             shard[i].start(command.args(["2", "2"]));
         }
     }
@@ -144,7 +144,7 @@ fn a_timed_dbtest_leaves_shards_without_a_cluster_to_a_stand_in() {
     shard.set("TIMED", 1);
     shard.configure(1, 2);
     let two_shards = |shard: &Terminals, name: &str, value: &str| {
-        let mut command = command(shard, 0, WIDE);
+        let mut command = command(shard, 0, DBTEST);
         command.args(["2", "2"]).env(name, value);
         command
     };

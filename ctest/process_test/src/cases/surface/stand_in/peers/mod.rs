@@ -1,4 +1,3 @@
 //! What the tests talk to: replicas that take commands, and the calls between shards.
 
 pub mod replica;
-pub mod wire;
