@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arbitrary::{Arbitrary, Unstructured};
-use mako_raft::ids::{GroupId, Level, Levels, LogIndex, PartitionId, ProcessId, Slot, Term};
+use mako_raft::ids::{GroupId, Level, LogIndex, PartitionId, ProcessId, Slot, Term};
 use mako_raft::replica::log_start::{LogStart, StreamStart};
 use mako_raft::replica::output::Write;
 use mako_raft::replica::{Limits, Recovered, Replica, ReplicaConfig, Timing};
@@ -127,7 +127,7 @@ fn live(files: &SimulatedFiles, life: &Life, damaged: bool) -> bool {
             return false;
         }
         if WITH_CHECKPOINTS.contains(&life.entries) && begin < last && term > 0 {
-            let checkpoint = Some(Box::new(LogStart { level: Level::LIGHT_CHECKPOINTS, ..log_start(begin, term) }));
+            let checkpoint = Some(Box::new(LogStart { level: Level::CURRENT, ..log_start(begin, term) }));
             let cut = cut.replace(LogIndex(begin));
             if !append(Write { id: id + 2, checkpoint, cut, hard_state: Some(hard_state), ..Write::default() }) {
                 return false;
@@ -250,7 +250,6 @@ fn reopens(files: &SimulatedFiles) -> bool {
         members: None,
         partitions: vec![mako_raft::ids::PartitionId(0)],
         own_partitions: vec![mako_raft::ids::PartitionId(0)],
-        levels: Levels::OURS,
         designated: None,
         preferred: None,
         campaign_at_start: true,

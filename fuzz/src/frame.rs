@@ -41,7 +41,6 @@ fn round_trip(bodies: &[u8], step: usize) {
             stream.extend(Header::of_body(body.len(), checksum).encode());
         }
         stream.extend_from_slice(body);
-        stream.extend(Header::of_keep_alive().encode());
     }
     let (decoded, result) = decode(&stream, step, true);
     assert_eq!((decoded, result), (bodies.iter().map(|body| Bytes::copy_from_slice(body)).collect(), Ok(())));
@@ -50,7 +49,6 @@ fn round_trip(bodies: &[u8], step: usize) {
 /// `direct`: large bodies are received straight into their buffer, as a connection does it.
 fn decode(stream: &[u8], step: usize, direct: bool) -> Outcome {
     let mut decoder = Decoder::new(LIMIT);
-    decoder.enable_link_frames(None);
     let mut bodies = Vec::new();
     let mut rest = stream;
     while !rest.is_empty() {

@@ -27,7 +27,7 @@ pub fn run(bytes: &[u8]) {
     }
     let said = decoded.expect("just seen");
     assert_eq!(Greeting::decode(&said.encode()), Ok(said));
-    let identity = || Identity { required: (mode & 8 != 0).then_some(Level(1)), ..identity() };
+    let identity = || Identity { required: Level(11 + u16::from(mode & 8 != 0)), ..identity() };
     let dialled = (mode & 2 != 0).then_some(ProcessId(u16::from(mode >> 4)));
     if let Err(refused) = judge(&said, identity(), dialled, mode & 4 != 0) {
         let answer = Greeting::refusal(identity(), said.sender, refused);
@@ -46,7 +46,7 @@ fn identity() -> Identity {
         fingerprint: 0xabcd,
         former: None,
         levels: Levels::OURS,
-        required: None,
+        required: Level::CURRENT,
         claims: Default::default(),
     }
 }

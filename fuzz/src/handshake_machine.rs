@@ -82,7 +82,7 @@ pub fn run(bytes: &[u8]) {
 
 fn dial(kind: u8) -> Option<Dial> {
     let purpose = match kind % 8 {
-        1 => Purpose::Link { omits_former_files: kind & 16 != 0 },
+        1 => Purpose::Link,
         2 => Purpose::Bulk { role: Role::BulkFromDialler, token: TOKEN },
         3 => Purpose::Bulk { role: Role::BulkToDialler, token: TOKEN },
         4 => Purpose::Inquiry,
@@ -101,17 +101,15 @@ fn policy(settings: u8) -> Policy {
         fingerprint: FINGERPRINT,
         former: (settings & 4 != 0).then_some(FORMER_FINGERPRINT),
         levels: Levels::OURS,
-        required: (settings & 8 != 0).then_some(Level(1)),
+        required: Level::CURRENT,
         claims: Claims {
             is_named: name.is_some(),
             has_lineage: (settings & 64 != 0).then_some(settings & 128 != 0),
-            reads_texts: true,
-            reads_disk_reports: true,
+            is_current: true,
         },
     };
     let tls = [TlsMode::Off, TlsMode::Optional, TlsMode::Required][usize::from(settings & 3) % 3];
-    let role = if settings & 16 == 0 { Role::Control } else { Role::Single };
-    Policy { identity, name, tls, is_local_only: false, role, timeout_ms: 2_000, claim_ms: 300 }
+    Policy { identity, name, tls, is_local_only: false, timeout_ms: 2_000, claim_ms: 300 }
 }
 
 /// The peer's greeting and its name tag, in the order in which it would send them.
@@ -119,7 +117,7 @@ fn valid_messages(dial: Option<Dial>, policy: Policy) -> Vec<u8> {
     let greeting = valid_greeting(dial, policy.identity);
     let tag = policy.name.map_or(greeting, |name| name.encode());
     match dial.map(|dial| dial.purpose) {
-        Some(Purpose::Link { .. } | Purpose::Inquiry) => [tag, greeting].concat(),
+        Some(Purpose::Link | Purpose::Inquiry) => [tag, greeting].concat(),
         _ => [greeting, tag].concat(),
     }
 }
@@ -203,11 +201,11 @@ impl World {
         match established {
             Established::Inquiry(ANYONE) if has_same_name => return,
             Established::Inquiry(from) => return assert!(is_same_shard && from == theirs.sender),
-            Established::Cluster(_) => return assert_eq!(theirs.sender, OTHER_SHARD),
+            Established::Cluster => return assert_eq!(theirs.sender, OTHER_SHARD),
             Established::Link(greeting) => {
                 assert!(is_same_shard && greeting == theirs);
                 assert_eq!(theirs.sender, PEERS[usize::from(self.dial.is_none())]);
-                assert!(identity.required.is_none_or(|level| theirs.levels.contains(level)));
+                assert!(theirs.claims.is_current && theirs.levels.contains(identity.required));
                 assert!(link.is_none_or(|link| link.run == theirs.run || link.silent_ms > 0));
             }
             Established::Bulk { peer, .. } => {

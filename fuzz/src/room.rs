@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use arbitrary::{Arbitrary, Unstructured};
-use mako_raft::ids::{Levels, GroupId, PartitionId, ProcessId, RunId, Slot, Time};
+use mako_raft::ids::{GroupId, PartitionId, ProcessId, RunId, Slot, Time};
 use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::output::{Event, WorkItem, Outputs};
 use mako_raft::replica::payload::{fragments, ChunkWriter, Origin};
@@ -99,7 +99,6 @@ impl Stage {
             members: None,
             partitions: PARTITIONS.to_vec(),
             own_partitions: PARTITIONS.to_vec(),
-            levels: Levels::OURS,
             designated: Some(peer(beginning.designated)),
             preferred: Some(peer(beginning.preferred)),
             campaign_at_start: beginning.campaign_at_start,
@@ -143,7 +142,7 @@ impl Stage {
             }
             Act::Up(process, run) => {
                 let started_again = RunId(first_run(peer(process)).0 + 1_000 * u64::from(run % 2));
-                self.replica.peer_up(peer(process), started_again, Levels::OURS);
+                self.replica.peer_up(peer(process), started_again);
             }
             Act::Down(process) => self.replica.peer_down(peer(process)),
             Act::Join(process) => {

@@ -263,7 +263,7 @@ pub enum Said {
     Accepted(Number, u8),
     Refused(Number, u8),
     Welcome(SaidLineage, Option<Number>),
-    CutOff(u8),
+    Restore,
     Raft(Box<SaidRaft>),
     Report { delivered: Number, droppable: Number, lost_accepted: bool },
     Prefer { from: u8, number: Number, preferred: Option<u8> },
@@ -292,13 +292,7 @@ impl Said {
             Said::Accepted(round, p) => PeerMessage::Accepted(ballot(*round, *p)),
             Said::Refused(round, p) => PeerMessage::Refused(ballot(*round, *p)),
             Said::Welcome(lineage, id) => PeerMessage::Welcome(lineage.value(scene), member(id, scene.me)),
-            // Not a variant of its own: the corpus numbers the variants.
-            Said::CutOff(250..) => PeerMessage::Restore(scene.lineage.id),
-            Said::CutOff(length) => PeerMessage::CutOff {
-                lineage: scene.lineage.id,
-                term: Term(u64::from(*length) % 4),
-                reason: "x".repeat(usize::from(*length) * 32),
-            },
+            Said::Restore => PeerMessage::Restore(scene.lineage.id),
             Said::Raft(message) => PeerMessage::Raft(scene.lineage.id, Box::new(message.value(from, scene))),
             Said::Report { delivered, droppable, lost_accepted } => PeerMessage::Report(Report {
                 delivered: LogIndex(delivered.value(scene)),

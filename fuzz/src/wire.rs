@@ -22,7 +22,7 @@ pub fn run(bytes: &[u8]) {
         let Ok((group, message)) = decode(Bytes::copy_from_slice(rest)) else { return };
         // A text is shown, not compared: what is not UTF-8 in it is replaced.
         let is_refusal = matches!(message, PeerMessage::State(_, StateMessage::Refused(_) | StateMessage::Over(Some(_))));
-        if !is_refusal && !matches!(message, PeerMessage::CutOff { .. }) {
+        if !is_refusal {
             assert_eq!(encode(group, &message).joined(), rest);
         }
         return;

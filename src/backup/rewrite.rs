@@ -2,8 +2,8 @@
 //!
 //! Logs, promises, takeovers, clean stops and the entries of a cluster are data, because they decide
 //! which transactions the host replays.
-//! Everything else concerns only the old shard. A restored replica moves to a level
-//! when it applies the first entry that needs it, so no level entry has to be kept or added.
+//! Everything else concerns only the old shard. A restored log start has the
+//! current level, and without one the first leader raises it, so no level entry is kept.
 
 use raft::eraftpb::{ConfState, Entry, EntryType};
 
@@ -93,11 +93,7 @@ pub fn rename_cluster(entry: &mut Entry, name: &str) {
 /// The log start of a restored snapshot, in a shard whose only member is `me`.
 pub fn restored_log_start(old: &LogStart, me: Member) -> LogStart {
     LogStart {
-        level: match old.timestamps.cluster() {
-            Some(_) => Level::CLUSTER,
-            None if old.needs_watermark_level() => Level::WATERMARK,
-            None => Level::LOG_STARTS,
-        },
+        level: Level::CURRENT,
         configuration: ConfState { voters: vec![me.id.get()], ..ConfState::default() },
         members: vec![me],
         highest_member: me.id,
@@ -118,7 +114,7 @@ pub fn imported_log_start(slots: &[(PartitionId, Slot)], me: Member) -> LogStart
     LogStart {
         index: LogIndex(1),
         term: Term(1),
-        level: Level::LOG_STARTS,
+        level: Level::CURRENT,
         configuration: ConfState { voters: vec![me.id.get()], ..ConfState::default() },
         members: vec![me],
         highest_member: me.id,

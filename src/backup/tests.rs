@@ -32,7 +32,7 @@ fn source() -> Mock {
     let start = LogStart {
         index: LogIndex(10),
         term: Term(2),
-        level: Level::LOG_STARTS,
+        level: Level(1),
         configuration: ConfState { voters: vec![1], ..ConfState::default() },
         members: vec![Member { process: ProcessId(0), run: RunId(1), id }],
         highest_member: id,
@@ -55,7 +55,7 @@ fn source() -> Mock {
         holdings: Holdings { lineage: 7, partitions: vec![PART], entries_after, commit, snapshot },
         pieces: ["data", "base"].map(Bytes::from).into(),
         readable_through: 14,
-        control: Control::encode_level(Level::ADOPTION).into(),
+        control: Control::encode_level(Level(4)).into(),
     }
 }
 
@@ -167,10 +167,10 @@ fn only_a_backup_with_data_of_level_7_has_version_2() {
 }
 
 #[test]
-fn a_restored_snapshot_keeps_its_dependency_and_the_level_for_it() {
-    for (complete_at, level) in [(0, Level::LOG_STARTS), (12, Level::WATERMARK)] {
+fn a_restored_snapshot_keeps_its_dependency() {
+    for complete_at in [0, 12] {
         let old = scanned(complete_at).holdings.snapshot.unwrap().start;
         let new = restored_log_start(&old, old.members[0]);
-        assert_eq!((new.complete_at.0, new.level), (complete_at, level));
+        assert_eq!((new.complete_at.0, new.level), (complete_at, Level::CURRENT));
     }
 }

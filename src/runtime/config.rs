@@ -170,7 +170,6 @@ impl RuntimeConfig {
             learners: group.learners.clone(),
             former: group.former.clone(),
             members: self.members.as_ref().map(|members| members.table.clone()),
-            levels: self.levels,
             partitions: group.partitions.clone(),
             own_partitions: group.own_partitions.clone(),
             designated: group.designated,

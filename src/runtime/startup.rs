@@ -22,7 +22,7 @@ use super::storage::{GroupStorage, Storage};
 use super::threads::roster::Roster;
 use super::threads::wakeup::Wakeup;
 use super::tls_threads::TlsThreads;
-use crate::ids::{Level, PartitionId, Slot};
+use crate::ids::{PartitionId, Slot};
 use crate::replica::notifier::HostReport;
 use crate::replica::payload::Origin;
 use crate::replica::{Replica, ReplicaConfig};
@@ -141,9 +141,6 @@ fn check_cluster_host(
                 .to_owned(),
         );
     }
-    if !config.levels.know(Level::CLUSTER) {
-        return Err(format!("raft.cluster needs {}; remove raft.level_max", Level::CLUSTER));
-    }
     host.join_cluster(cluster).map_err(|reason| format!("raft.cluster is set, but {reason}"))
 }
 
@@ -188,7 +185,6 @@ impl Parts {
         if config.compression != Compression::Off {
             buffers =
                 buffers.compressing(self.offload.compression().clone(), self.offload.prefaulter());
-            replica.request_compression();
         }
         let buffers = Arc::new(buffers.sharing(self.offload.received()));
         let origin = Origin { process: config.me, run: config.run };

@@ -208,7 +208,7 @@ impl Reserved {
 /// A replica that withholds the level of its own shard would be refused by every other member.
 fn check_level(directory: &Path, committed: Level, level_max: Level) -> Result<(), Error> {
     // The setting is not the cause if only a later release has that level.
-    if committed <= level_max || !Levels::OURS.know(committed) {
+    if committed <= level_max || committed > Levels::OURS.max {
         return Ok(());
     }
     Err(Error::Invalid(format!(

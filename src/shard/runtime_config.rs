@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::config::settings::{Durability, PreferredLeader, Settings};
 use crate::config::topology::{GroupLayout, Process};
 use crate::config::{Configuration, Topology};
-use crate::ids::{Level, Levels, PartitionId, ProcessId, RunId};
+use crate::ids::{Levels, PartitionId, ProcessId, RunId};
 use crate::replica::{self, FormerMembers, Limits, StartConfig, Timing};
 use crate::runtime::{GroupConfig, RuntimeConfig, SnapshotConfig};
 use crate::storage::disk::{self, MovedFrom};
@@ -35,7 +35,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         seed: run_id::random(),
         fingerprint: topology.greeted_fingerprint(),
         shard_name: settings.shard_name.clone(),
-        levels: offered_levels(settings.level_max),
+        levels: Levels { max: settings.level_max, ..Levels::OURS },
         shard_fingerprint: topology.names_fingerprint,
         addressed_fingerprint: topology.fingerprint,
         moved_from: configuration.former_fingerprints().map(|(addressed_fingerprint, shard_fingerprint)| {
@@ -89,12 +89,6 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
             spill_bytes: settings.spill_bytes,
         },
     }
-}
-
-/// The snapshot level concerns only the link between two processes, so it does not prevent a rollback to level 2.
-fn offered_levels(level_max: Level) -> Levels {
-    let max = if level_max == Level::HOST_STATE { Level::SNAPSHOTS } else { level_max };
-    Levels { max, ..Levels::OURS }
 }
 
 /// Where a place names no port, at that of this process: while it moves, at both.
@@ -199,7 +193,7 @@ mod tests {
 
     use super::*;
     use crate::config;
-    use crate::ids::Level;
+    
     use crate::runtime::Storage;
     use crate::storage::disk::simulated::SimulatedFiles;
     use crate::storage::disk::FileSystem;
@@ -220,8 +214,8 @@ mod tests {
             fingerprint: config.fingerprint,
             former: None,
             levels: config.levels,
-            required: None,
-            claims: Default::default(),
+            required: crate::ids::Level::CURRENT,
+            claims: crate::transport::handshake::Claims { is_current: true, ..Default::default() },
         };
         let ours = identity(&configured("localhost", "--raft-groups=multi"));
         let alike = identity(&configured("p1", "--raft-groups=single"));
@@ -255,19 +249,6 @@ mod tests {
         let environment = |name: &str| (name == "MAKO_RAFT_SLOW_MEMBER_MS").then(|| OsString::from("1200"));
         let timing = runtime_config(&config::load(&arguments, &environment).unwrap(), RunId(1)).timing;
         assert_eq!(timing.slow_member_ms, 1_200);
-    }
-
-    #[test]
-    fn an_operator_holds_a_process_back_from_newer_levels() {
-        let shard = concat!(env!("CARGO_MANIFEST_DIR"), "/configs/raft6_shardidx0.yml");
-        let arguments = ["", "-f", shard, "-P", "p1"].map(String::from);
-        let levels = |max: Option<&str>| {
-            let environment = |name: &str| max.filter(|_| name == "MAKO_RAFT_LEVEL_MAX").map(OsString::from);
-            runtime_config(&config::load(&arguments, &environment).unwrap(), RunId(1)).levels
-        };
-        assert_eq!(levels(None), Levels::OURS);
-        assert_eq!(levels(Some("0")), Levels { min: Level(0), max: Level(0) });
-        assert_eq!(["1", "2", "3", "4"].map(|max| levels(Some(max)).max.0), [1, 3, 3, 4]);
     }
 
     /// Mako's shards have the same names: only ports tell these two apart.

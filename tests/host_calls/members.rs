@@ -109,19 +109,6 @@ fn the_level_rises_only_once_the_host_has_declared_a_format() {
 }
 
 #[test]
-fn level_max_holds_a_format_back_and_the_status_says_so() {
-    with_library(|| {
-        let shard = Shard::new(1, &format!("{SHOWS_STATUS}, level_max: 9"));
-        let _calls = shard.lead();
-        mako_raft_set_host_format(1);
-        wait_for("the status names the setting", || note(&shard).contains("raft.level_max"));
-        std::thread::sleep(Duration::from_millis(300));
-        assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(1)));
-        assert!(status(&shard).problems.is_empty());
-    });
-}
-
-#[test]
 fn the_leader_and_the_format_follow_the_member_table() {
     with_library(|| {
         let state = tempfile::tempdir().unwrap();

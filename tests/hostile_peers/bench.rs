@@ -1,7 +1,7 @@
 //! One replica among peers that are what the test says. Process 1 is the liar.
 
 use harness::replicas::{config, Host, BEGINNING, P0};
-use mako_raft::ids::{Levels, MemberId, ProcessId, RunId, Time};
+use mako_raft::ids::{MemberId, ProcessId, RunId, Time};
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::ReplicaConfig;
@@ -52,8 +52,8 @@ impl Bench {
             ..config(ME.0, run_of(ME))
         };
         let mut bench = Self { host: Host::new(config, None), now: BEGINNING, sent: Vec::new() };
-        bench.host.replica.peer_up(LIAR, run_of(LIAR), Levels::OURS);
-        bench.host.replica.peer_up(OTHER, run_of(OTHER), Levels::OURS);
+        bench.host.replica.peer_up(LIAR, run_of(LIAR));
+        bench.host.replica.peer_up(OTHER, run_of(OTHER));
         bench.pass();
         bench
     }

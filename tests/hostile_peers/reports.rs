@@ -2,7 +2,7 @@
 //! looks like a lie is one.
 
 use harness::replicas::P0;
-use mako_raft::ids::{Levels, LogIndex, ProcessId, RunId, Term};
+use mako_raft::ids::{LogIndex, ProcessId, RunId};
 use mako_raft::replica::control::Preference;
 use mako_raft::replica::message::{PeerMessage, Report, Standing};
 use mako_raft::replica::payload::Origin;
@@ -53,7 +53,10 @@ fn a_reason_that_would_flood_the_operators_log_is_refused() {
     let mut bench = Bench::follower(false, 3);
     bench.receive(
         LIAR,
-        PeerMessage::CutOff { lineage: FORMATION, term: Term(1), reason: "x".repeat(1 << 20) },
+        PeerMessage::State(
+            1,
+            mako_raft::types::host_state::StateMessage::Refused("x".repeat(1 << 20)),
+        ),
     );
     bench.assert_refused("a reason that is too long");
     assert_eq!(bench.role(), "follower");
@@ -113,7 +116,7 @@ fn leader_whose_follower_restarted() -> Bench {
         (LogIndex(5), LogIndex(4))
     );
     bench.host.replica.peer_down(LIAR);
-    bench.host.replica.peer_up(LIAR, RunId(999), Levels::OURS);
+    bench.host.replica.peer_up(LIAR, RunId(999));
     let standing = Standing { member: Some((lineage(), member(LIAR).id)), ..Standing::default() };
     bench.receive(LIAR, PeerMessage::Standing(standing));
     bench.persist();

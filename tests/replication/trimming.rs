@@ -1,7 +1,7 @@
 //! Which entries leave memory long before `raft.log_memory_bytes` is reached.
 
 use harness::replicas::{Cluster, Disk, P0};
-use mako_raft::ids::{Levels, ProcessId};
+use mako_raft::ids::ProcessId;
 use mako_raft::replica::Limits;
 use mako_raft::types::snapshot::{HostKind, HostProfile, OnStepDown};
 
@@ -60,8 +60,8 @@ fn behind_a_firewall(cluster: &mut Cluster, process: u16, meanwhile: impl FnOnce
     kill(cluster, process);
     meanwhile(cluster);
     for (&other, peer) in &mut cluster.hosts {
-        host.replica.peer_up(ProcessId(other), peer.origin.run, Levels::OURS);
-        peer.replica.peer_up(ProcessId(process), host.origin.run, Levels::OURS);
+        host.replica.peer_up(ProcessId(other), peer.origin.run);
+        peer.replica.peer_up(ProcessId(process), host.origin.run);
     }
     cluster.hosts.insert(process, host);
     cluster.run_ms(2_000);

@@ -17,10 +17,11 @@ fn limit_data(mib: u64) {
         .unwrap();
 }
 
-/// A shard of one replica. At level 0 its log is not trimmed, and so fills its share.
+/// A shard of one replica. Its log is kept for a learner that never starts, and so fills its share.
 fn start(host: &str, number: u16) -> Shard {
-    let builder = Builder::new("a").member("a", &format!("{host}:{}", 7001 + number));
-    let shard = start_shard(&builder.set("level_max", "0"), Arc::new(IgnoresLogs));
+    let address = |first| format!("{host}:{}", first + number);
+    let builder = Builder::new("a").member("a", &address(7001)).member("learner", &address(7101));
+    let shard = start_shard(&builder, Arc::new(IgnoresLogs));
     shard.transfer_leadership("a", SOON).unwrap();
     shard
 }

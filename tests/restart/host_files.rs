@@ -1,7 +1,7 @@
 //! A member whose host keeps its own files, which are ahead of what the member knows after a crash.
 
 use harness::replicas::{config, P0, P1};
-use mako_raft::ids::{Level, Levels, LogIndex, ProcessId, Slot, Term};
+use mako_raft::ids::{Level, LogIndex, ProcessId, Slot, Term};
 use mako_raft::replica::control::Control;
 use mako_raft::replica::log_start::{LogStart, StreamStart};
 use mako_raft::replica::message::PeerMessage;
@@ -59,7 +59,7 @@ fn work(replica: &mut Replica) -> Vec<WorkItem> {
 fn no_snapshot_is_saved_until_the_log_has_caught_up_with_the_files() {
     for (commit, may_save) in [(4, false), (6, true)] {
         let mut replica = resume(recovered(6, commit, [2, 3]));
-        replica.peer_up(ProcessId(0), origin(0).run, Levels::OURS);
+        replica.peer_up(ProcessId(0), origin(0).run);
         let request = SnapshotMessage::Save(LogIndex(4), SaveAbility::Now);
         replica.receive(ProcessId(0), PeerMessage::Snapshot(lineage().id, Box::new(request)));
         let saves = work(&mut replica).iter().any(|item| matches!(item, WorkItem::Save { .. }));
@@ -85,7 +85,7 @@ fn a_received_log_start_after_an_adoption_does_not_prove_that_the_files_were_rep
     let start = LogStart {
         index: LogIndex(5),
         term: Term(TERM),
-        level: Level::EPOCHS,
+        level: Level::CURRENT,
         configuration: ConfState::from(((0..3).map(|process| id(process).get()), [])),
         members: lineage().members,
         highest_member: id(2),

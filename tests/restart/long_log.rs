@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
 
 use harness::replicas::{P0, P1};
-use mako_raft::ids::{Level, Levels, LogIndex, MemberId, ProcessId, Slot, Term, Time};
+use mako_raft::ids::{Level, LogIndex, MemberId, ProcessId, Slot, Term, Time};
 use mako_raft::replica::log_start::{LogStart, StreamStart};
 use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::output::{Event, Gate, Outputs, WaitsFor};
@@ -35,7 +35,7 @@ fn a_restart_applies_a_long_log_at_the_pace_of_its_callbacks() {
 
     // Meanwhile it is a member like any: it answers, and votes.
     let peer = ProcessId(2);
-    host.replica.peer_up(peer, origin(2).run, Levels::OURS);
+    host.replica.peer_up(peer, origin(2).run);
     host.replica.receive(
         peer,
         PeerMessage::Standing(Standing { member: Some((lineage(), id(2))), ..Standing::default() }),
@@ -325,7 +325,7 @@ fn shard(lasts: [u64; 3], now: Time) -> Vec<Replaying> {
     let mut hosts: Vec<Replaying> =
         (0..3).zip(lasts).map(|(process, last)| Replaying::restarted(process, last, now)).collect();
     for (a, b) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
-        hosts[a].replica.peer_up(ProcessId(b as u16), origin(b as u16).run, Levels::OURS);
+        hosts[a].replica.peer_up(ProcessId(b as u16), origin(b as u16).run);
     }
     hosts
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::Arc;
 
 use harness::replicas::{config, Host, P0, P1};
-use mako_raft::ids::{Levels, MemberId, PartitionId, ProcessId, RunId, Slot, Time};
+use mako_raft::ids::{MemberId, PartitionId, ProcessId, RunId, Slot, Time};
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::output::DeliveryBody;
@@ -313,7 +313,7 @@ pub fn leader_appends(host: &mut Replaying, entry: Entry) {
 
 pub fn meet(host: &mut Replaying, process: u16, member: MemberId) {
     let peer = ProcessId(process);
-    host.replica.peer_up(peer, origin(process).run, Levels::OURS);
+    host.replica.peer_up(peer, origin(process).run);
     host.replica.receive(
         peer,
         PeerMessage::Standing(Standing {

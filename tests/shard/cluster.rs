@@ -201,20 +201,6 @@ fn a_channel_wakes_its_thread_when_the_epoch_ends_and_closes_once_all_shards_hav
 }
 
 #[test]
-fn neither_side_opens_a_channel_if_one_lacks_level_10() {
-    let (layout, hosts) = (Layout::new(), [(); 2].map(|()| Arc::<Numbers>::default()));
-    let shards = [(0, "9"), (1, "10")].map(|(it, level)| {
-        start_shard(&builder(&layout, it).set("level_max", level), hosts[it].clone())
-    });
-    for (own, other) in [(0, 1), (1, 0)] {
-        await_epoch(&hosts[own], 1);
-        let refusal = shards[own].cluster().unwrap().open_channel(other, 1, 0).unwrap_err();
-        assert!(refusal.to_string().contains("lacks level 10"), "{refusal}");
-    }
-    shut_down(&shards);
-}
-
-#[test]
 fn a_failed_call_ends_the_wait_on_a_channel() {
     let layout = Layout::new();
     let (shards, [near, far], _) = running_pair(&layout);

@@ -110,20 +110,6 @@ fn a_transfer_commits_the_logs_that_are_being_compressed() {
 }
 
 #[test]
-fn a_member_below_level_9_keeps_the_raft_log_uncompressed_and_the_links_compress() {
-    let (layout, logs) = (Layout::new(), logs());
-    let replicas = start(|name| {
-        builder(&layout, name, "lz4").set("level_max", if name == "c" { "7" } else { "9" })
-    });
-    write_all(&replicas[0], &logs);
-    assert!(replicas[2].read(0) == logs);
-    assert!(!backup(&replicas[0]).1 && NAMES.iter().all(|name| format_of(&layout, name) <= 4));
-    let sent = sent_to_c(&replicas[0]);
-    assert!(sent < logs.concat().len() as u64 / 2, "{sent} bytes");
-    shut_down_all(&replicas);
-}
-
-#[test]
 fn a_link_sends_no_more_than_its_limit() {
     let layout = Layout::new();
     let replicas = start(|name| layout.in_memory(name).set("link_bytes_per_s", "4MiB"));

@@ -20,11 +20,9 @@ fn await_texts(replicas: &[Replica], expected: &[(&str, &str)]) {
 }
 
 #[test]
-fn texts_need_no_level_and_last_as_long_as_their_process() {
+fn texts_last_as_long_as_their_process() {
     let layout = Layout::new();
-    let start = |name: &str| {
-        Replica::start(&layout.builder(name).set("level_max", "0"), Execution::AfterCommit)
-    };
+    let start = |name: &str| Replica::start(&layout.builder(name), Execution::AfterCommit);
     let mut replicas = start_voters(start);
     for (replica, text) in replicas.iter().zip(["1", "2", "3"]) {
         replica.shard.publish(text).unwrap();

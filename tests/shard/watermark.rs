@@ -296,17 +296,6 @@ fn the_watermark_never_passes_a_refused_log() {
     shut_down_all(replicas);
 }
 
-#[test]
-fn a_shard_that_is_held_at_an_earlier_level_says_why_nothing_executes() {
-    let alone = Layout::new().alone();
-    let replica = Replica::start(alone.set("level_max", "6"));
-    eventually(|| {
-        let reason = replica.shard.report().reason.unwrap();
-        reason.contains("raft.level_max").then_some(()).ok_or(reason)
-    });
-    assert_eq!(*replica.host.executing.lock(), None);
-}
-
 const LOGS: u64 = 100;
 
 fn little_memory(layout: &Layout, name: &str, spill_bytes: &str) -> Builder {

@@ -1,7 +1,5 @@
 //! The status names the cause of an alarm, and returns to 0 when that has ended.
 
-use mako_raft::ids::Level;
-
 use crate::script::{bank, compacted, compacted_with_spill, process, serving, status as status_of};
 use crate::sim::checks::recovery::alarms::{self, ALARMS_END};
 use crate::sim::checks::recovery::last_fault;
@@ -10,10 +8,8 @@ use crate::sim::faults::links::{block, both_ways, unblock};
 use crate::sim::faults::old_members::{add_voter, Copies};
 use crate::sim::operator::histories::{self, Acknowledged};
 use crate::sim::operator::{self, status};
-use crate::sim::plan::Feature::{Discovery, Disks, Pause, Reload, SmallLog, Snapshots};
+use crate::sim::plan::Feature::{Discovery, Disks, Pause, Reload, Snapshots};
 use crate::sim::plan::Plan;
-use crate::sim::trace::Detail;
-use crate::sim::world::{Software, World};
 
 /// The check knows nothing of the blocked link, so it takes the alarm for a false one.
 #[test]
@@ -83,45 +79,4 @@ fn a_witness_without_a_snapshot_source_is_not_told_to_wait() -> Checked {
     world.expect("the status names the obstacle", |it| {
         status::problem(it, 0).contains("p2 has no complete database. No replica can provide")
     })
-}
-
-/// Such a follower does not say whether it can save.
-#[test]
-fn the_status_stops_counting_on_a_follower_of_level_2_that_provides_no_snapshot() -> Checked {
-    let mut plan = Plan::fixed(0, &[Snapshots, Reload, SmallLog]);
-    (plan.limits.log_memory_bytes, plan.timing.tick_ms) = (32 << 10, 20);
-    let mut world = World::new(plan, Detail::Nothing);
-    world.machines[2].software = Software::at(Level::HOST_STATE);
-    (1..3).for_each(|it| world.machines[it].defects.saves_fail = true);
-    operator::deploy(&mut world)?;
-    world.run_ms(10_000)?;
-    world.kill(1, "crash");
-    world.start(1);
-    world.await_within("the status says that waiting is in vain", 60_000, |it| {
-        let problem = status::problem(it, 0);
-        problem.contains("No replica can provide a snapshot").then_some(()).ok_or(problem)
-    })?;
-    world.machines[2].defects.saves_fail = false;
-    world.await_within("the replica is rebuilt", 120_000, |it| {
-        (!process(it, 1).status.is_witness).then_some(()).ok_or_else(|| it.summary())
-    })
-}
-
-/// The leader never transfers to it, so the leader's own database is not at risk.
-#[test]
-fn a_preferred_voter_of_an_earlier_release_is_blamed_for_its_own_database() -> Checked {
-    let plan = Plan { voters: 2, ..Plan::fixed(1, &[Snapshots, Reload]) };
-    let mut world = World::new(plan, Detail::Nothing);
-    world.machines.iter_mut().for_each(|it| it.software.max_level = Level::HOST_STATE);
-    operator::deploy(&mut world)?;
-    world.expect("p0 executes", |it| it.executing(0) == Some(0))?;
-    for preferred in [1, 0] {
-        world.run_ms(1_000)?;
-        operator::prefer(&mut world, 1 - preferred, Some(preferred));
-    }
-    world.run_ms(3_000)?;
-    assert_eq!(world.executing(0), Some(1));
-    let text = status::problem(&world, 0);
-    assert!(text.contains("p0 must reload") && !text.contains("p1"), "{text}");
-    Ok(())
 }

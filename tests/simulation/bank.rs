@@ -1,7 +1,6 @@
 //! The bank in situations that random faults rarely reach, and proof that its checks can fail.
 
-use mako_raft::ids::{Level, ProcessId, Term};
-use mako_raft::replica::output::Role;
+use mako_raft::ids::{ProcessId, Term};
 use mako_raft::types::digest::{CheckVerdict, Comparison};
 use mako_raft::types::snapshot::RefusalKind;
 
@@ -19,13 +18,12 @@ use crate::sim::plan::Feature::{Cluster, Disks, Undo};
 use crate::sim::plan::{Plan, Profile, Request};
 use crate::sim::run::run_world;
 use crate::sim::trace::Detail;
-use crate::sim::world::{MachineId, Software, World};
+use crate::sim::world::{MachineId, World};
 
 #[test]
 fn replaying_every_committed_log_creates_or_destroys_money() {
     let loses_money = |&seed: &u64| {
-        let request = Request::new(seed, Profile::Bank)
-            .tuned("", "old-hosts,earlier-releases,digests,snapshots");
+        let request = Request::new(seed, Profile::Bank).tuned("", "old-hosts,digests,snapshots");
         let plan = Plan { mistake: Some(Mistake::IgnoresCut), ..Plan::new(request) };
         run_world(World::new(plan, Detail::Nothing))
             .violation
@@ -79,13 +77,11 @@ fn a_slow_spill_does_not_fill_the_memory_of_a_leader_in_a_cluster() -> Checked {
     Ok(())
 }
 
-/// Below level 8 only an entry records a difference. The leader keeps repeating it.
 #[test]
-fn a_difference_below_level_8_outlasts_compaction_and_a_restart_of_all_replicas() -> Checked {
+fn a_difference_outlasts_compaction_and_a_restart_of_all_replicas() -> Checked {
     let mut plan = bank(0, &[Disks]);
     (plan.limits.log_disk_bytes, plan.load.gap_us) = (8 << 10, 40_000);
     let mut world = World::new(plan, Detail::Nothing);
-    world.machines[2].software.max_level = Level::WATERMARK;
     operator::deploy(&mut world)?;
     world.expect("the shard serves", |it| it.is_serving() && is_zero(it, 0))?;
     assert!(replay_wrongly(&mut world, 1)?);
@@ -202,22 +198,6 @@ fn a_sole_voter_that_loses_a_partly_proposed_log_begins_a_new_term() -> Checked 
     }
     assert!(reached > 0, "no log was lost between two of its fragments");
     Ok(())
-}
-
-/// The others can be rebuilt, and the last process upgraded, only if that leader saves.
-#[test]
-fn a_leader_whose_host_cannot_start_still_saves_for_the_others() -> Checked {
-    let mut world = World::new(bank(0, &[]), Detail::Nothing);
-    world.machines[0].software = Software::at(Level::EPOCHS);
-    (0..3).for_each(|machine| world.start(machine));
-    world.run_ms(2_000)?;
-    let frozen = process(&world, 2).id;
-    world.freeze(frozen);
-    report_refusal(&mut world, 1);
-    assert_eq!((world.run_to(Save, 20_000)?, world.executing(0)), (Some(0), None));
-    assert_eq!(process(&world, 0).replica.role(), Role::Leader);
-    world.thaw(frozen);
-    finish(&mut world)
 }
 
 /// Lets `followers` skip the same transaction, and runs a check.

@@ -1,6 +1,5 @@
 //! Several shards of the bank, with transfers between them.
 
-use mako_raft::ids::Level;
 use mako_raft::replica::output::WaitsFor;
 use mako_raft::replica::Replica;
 use mako_raft::shard::report::ClusterState;
@@ -19,7 +18,7 @@ use crate::sim::plan::{Feature, Plan, Profile, Request};
 use crate::sim::run::run_world;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
-use crate::sim::world::{MachineId, Software, World};
+use crate::sim::world::{MachineId, World};
 
 #[test]
 fn a_host_that_breaks_a_rule_is_found() {
@@ -146,44 +145,24 @@ fn leaders_move_if_a_link_loses_only_their_calls() -> Checked {
 }
 
 #[test]
-fn lost_calls_raise_no_alarm_between_leaders_without_channels() -> Checked {
-    let plan = bank(0, &[Feature::Cluster, Feature::Undo]);
-    let mut world = World::new(Plan { shards: 2, cross_permille: 500, ..plan }, Detail::Nothing);
-    (0..3).for_each(|it| world.machines[it].software = Software::at(Level::COMPRESSION));
-    (0..6).for_each(|it| world.start(it));
-    assert!(await_service(&mut world, 10_000)?);
-    set(&mut world, &both_ways(&[0, 1, 2], &[3, 4, 5]), Loss::Calls, true);
-    world.run_ms(8_000)?;
-    assert!(world.count(Count::FailedCall) >= 3 && !names_calls(&world));
-    Ok(())
-}
-
-#[test]
 fn no_shard_has_status_0_while_lost_calls_end_epoch_after_epoch() -> Checked {
     let (ours, theirs) = ([0, 1, 2], [3, 4, 5]);
-    for has_channels in [false, true] {
-        let plan = bank(0, &[Feature::Cluster, Feature::Undo]);
-        let plan = Plan { shards: 2, cross_permille: 500, ..plan };
-        let mut world = World::new(plan, Detail::Nothing);
-        if !has_channels {
-            ours.iter()
-                .for_each(|&it| world.machines[it].software = Software::at(Level::COMPRESSION));
-        }
-        (0..6).for_each(|it| world.start(it));
-        assert!(await_service(&mut world, 10_000)?);
-        let zeros = |world: &World| [0, 1].map(|shard| operator::status::is_zero(world, shard));
-        world.expect("the status is 0", |world| zeros(world) == [true; 2])?;
-        let paths = both_ways(&ours, &theirs);
-        set(&mut world, &paths, Loss::Calls, true);
-        assert!(world.run_to(Count::FailedCall, 5_000)?.is_some());
-        for step in 0..300 {
-            world.run_ms(100)?;
-            assert_eq!(zeros(&world), [false; 2], "channels: {has_channels}, step {step}");
-        }
-        set(&mut world, &paths, Loss::Calls, false);
-        world.run_ms(if has_channels { 62_000 } else { 15_000 })?;
-        assert_eq!(zeros(&world), [true; 2], "channels: {has_channels}");
+    let plan = bank(0, &[Feature::Cluster, Feature::Undo]);
+    let mut world = World::new(Plan { shards: 2, cross_permille: 500, ..plan }, Detail::Nothing);
+    (0..6).for_each(|it| world.start(it));
+    assert!(await_service(&mut world, 10_000)?);
+    let zeros = |world: &World| [0, 1].map(|shard| operator::status::is_zero(world, shard));
+    world.expect("the status is 0", |world| zeros(world) == [true; 2])?;
+    let paths = both_ways(&ours, &theirs);
+    set(&mut world, &paths, Loss::Calls, true);
+    assert!(world.run_to(Count::FailedCall, 5_000)?.is_some());
+    for step in 0..300 {
+        world.run_ms(100)?;
+        assert_eq!(zeros(&world), [false; 2], "step {step}");
     }
+    set(&mut world, &paths, Loss::Calls, false);
+    world.run_ms(62_000)?;
+    assert_eq!(zeros(&world), [true; 2]);
     Ok(())
 }
 

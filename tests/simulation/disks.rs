@@ -1,6 +1,5 @@
 //! Disks that are small, full, slow, hung or damaged.
 
-use mako_raft::ids::Level;
 use mako_raft::replica::output::WaitsFor;
 use mako_raft::types::digest::CheckVerdict;
 use mako_raft::types::disk::DiskState;
@@ -412,19 +411,16 @@ fn a_follower_that_catches_up_on_a_full_disk_is_sent_few_copies() -> Checked {
     Ok(())
 }
 
-/// Below level 8 only an entry records a difference, so compaction must leave one.
 #[test]
-fn a_difference_below_level_8_outlasts_a_restart_on_small_disks() -> Checked {
+fn a_difference_outlasts_a_restart_on_small_disks() -> Checked {
     let mut plan = busy_bank(0);
     plan.limits.log_disk_bytes = 1 << 40;
     let mut world = World::new(plan, Detail::Nothing);
     world.machines.iter_mut().for_each(|it| it.storage.disk.segment_bytes = Some(SEGMENT_BYTES));
-    world.machines[2].software.max_level = Level::WATERMARK;
     operator::deploy(&mut world)?;
     world.expect("the status is 0", |it| it.is_serving() && verdict::is_zero(it, 0))?;
     assert!(replay_wrongly(&mut world, 1)?);
     assert_eq!(operator::check(&mut world, 0, 10_000)?, Some(CheckVerdict::Different));
-    // The leader repeats that entry twice a second, so the disks must hold more logs than that.
     limit_space(&mut world, &[0, 1, 2], Some(48));
     for seconds in 2..5 {
         assert_eq!(seconds_served(&mut world, seconds)?, seconds);

@@ -24,9 +24,8 @@ use crate::sim::plan::Feature::{
     Compression, Disks, Formats, Pause, Reload, SavesAsLeader, SmallLog, Snapshots,
 };
 use crate::sim::plan::Plan;
-use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
-use crate::sim::world::{Software, World};
+use crate::sim::world::World;
 
 #[test]
 fn a_newcomer_whose_disk_hangs_does_not_keep_the_leader_from_compacting() -> Checked {
@@ -92,21 +91,6 @@ fn a_leader_whose_majority_needs_a_blocked_follower_gives_way_to_one_with_more_l
     world.machines[1].defects.is_disk_hung = true;
     world.run_ms(10_000)?;
     assert_eq!(seconds_served(&mut world, 10)?, 10);
-    Ok(())
-}
-
-#[test]
-fn a_leader_whose_entries_are_lost_gives_way_to_followers_that_grant_no_credit() -> Checked {
-    let mut plan = Plan::fixed(0, &[]);
-    (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);
-    let mut world = World::new(plan, Detail::Nothing);
-    (1..3).for_each(|it| world.machines[it].software = Software::at(Level::HOST_STATE));
-    (0..3).for_each(|it| world.start(it));
-    world.run_ms(2_000)?;
-    assert_eq!(world.executing(0), Some(0));
-    world.for_good(|it| fail(it, both_ways(&[0], &[1, 2]), Loss::LargeFrames, (1, 1), None))?;
-    world.run_ms(20_000)?;
-    assert_eq!(seconds_served(&mut world, 5)?, 5);
     Ok(())
 }
 
@@ -353,25 +337,13 @@ fn the_last_clean_database_is_saved_after_a_transfer_while_an_earlier_leader_is_
 }
 
 #[test]
-fn a_leader_proposes_each_level_once_however_long_the_commit_takes() -> Checked {
+fn a_leader_proposes_the_level_once_however_long_the_commit_takes() -> Checked {
     let mut world =
         started(Plan { latency_us: (200_000, 200_000), ..bank(0, &[Compression, Formats]) });
     world.cx.has_load = false;
-    world.expect("the level rises", |it| status(it, 0).level == Some(Level::HOST_FORMATS))?;
+    world.expect("the level rises", |it| status(it, 0).level == Some(Level::CURRENT))?;
     let last = status(&world, 0).last;
     assert!(last.0 < 10, "{last}");
-    Ok(())
-}
-
-#[test]
-fn a_leader_names_the_member_that_keeps_it_from_compacting() -> Checked {
-    let mut plan = Plan::fixed(0, &[Snapshots, Disks, SmallLog]);
-    (plan.limits.log_disk_bytes, plan.timing.absent_ms) = (8 << 10, 2_000);
-    let mut world = World::new(plan, Detail::Story);
-    world.machines[2].software = Software::FIRST;
-    (0..3).for_each(|it| world.start(it));
-    world.run_ms(10_000)?;
-    assert!(world.cx.trace.text().contains("is not compacted until process 2 supports level 1"));
     Ok(())
 }
 

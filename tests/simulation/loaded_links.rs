@@ -1,16 +1,14 @@
 //! Links with a capacity and a queue, under more load than they carry.
 
-use mako_raft::ids::{Level, ProcessId};
+use mako_raft::ids::ProcessId;
 use mako_raft::replica::Limits;
-use mako_raft::types::read::ReadError;
 
 use crate::script::{process, started, status, step_until};
 use crate::sim::checks::reads;
 use crate::sim::coverage::Count;
 use crate::sim::operator;
 use crate::sim::plan::Plan;
-use crate::sim::trace::Detail;
-use crate::sim::world::{Software, World};
+use crate::sim::world::World;
 
 /// The links carry 1 MB/s, so all sizes are scaled down from those of a real shard.
 const BYTES_PER_S: u64 = 1_000_000;
@@ -113,15 +111,4 @@ fn read_barriers_complete_on_a_saturated_link() {
         assert!(is_saturated(&world));
     }
     assert_eq!(world.count(Count::Read), 60);
-}
-
-#[test]
-fn a_read_barrier_fails_if_the_leader_is_of_an_earlier_release() {
-    let mut world = World::new(Plan::fixed(1, &[]), Detail::Nothing);
-    world.machines[0].software = Software::at(Level::HOST_STATE);
-    (0..3).for_each(|machine| world.start(machine));
-    world.run_ms(2_000).unwrap();
-    reads::start(&mut world, 1);
-    world.run_ms(1_000).unwrap();
-    assert_eq!(process(&world, 1).seen.reads.errors, [ReadError::OldLeader]);
 }

@@ -1,6 +1,5 @@
 //! Small logs that are slow to apply, so that only the time of a replay can justify a snapshot.
 
-use mako_raft::ids::Level;
 use mako_raft::replica::Limits;
 use mako_raft::types::snapshot::{Activity, DatabaseState};
 
@@ -12,8 +11,7 @@ use crate::sim::plan::Feature::{
     self, Capture, Discovery, Disks, LiveScan, Pause, Reload, SavesAsLeader, Snapshots,
 };
 use crate::sim::plan::Plan;
-use crate::sim::trace::Detail;
-use crate::sim::world::{MachineId, Software, World};
+use crate::sim::world::{MachineId, World};
 
 /// This keeps an apply worker about two thirds busy.
 const LOG_US: u64 = 100_000;
@@ -268,25 +266,6 @@ fn a_long_save_is_repeated_rarely_and_not_at_all_if_it_blocks() -> Checked {
         assert_eq!(world.count(Count::Save), 1);
         world.run_to(Count::Save, 20_000)?;
         assert_eq!(world.count(Count::Save), expected);
-    }
-    Ok(())
-}
-
-#[test]
-fn an_upgraded_follower_gets_its_snapshots_from_replicas_of_the_previous_release() -> Checked {
-    for features in [&[Reload][..], &[Reload, Disks]] {
-        let mut world = World::new(plan(features), Detail::Nothing);
-        for machine in &mut world.machines[..2] {
-            machine.software = Software::at(Level::HOST_FORMATS);
-        }
-        (0..3).for_each(|machine| world.start(machine));
-        slow_down(&mut world);
-        world.run_ms(15_000)?;
-        assert_eq!(world.executing(0), Some(0));
-        assert_eq!(status(&world, 2).snapshot.stored.is_some(), features.contains(&Disks));
-        replace(&mut world, 2);
-        assert!(recovery_ms(&mut world) < 5_000);
-        assert_eq!(world.count(Count::Shortcut), 1);
     }
     Ok(())
 }

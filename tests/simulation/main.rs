@@ -7,7 +7,6 @@
 mod alarms;
 mod bank;
 mod careless;
-mod checkpoints;
 mod cluster;
 mod crashes;
 mod disks;

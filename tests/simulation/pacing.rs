@@ -2,7 +2,6 @@
 //!
 //! Sizes are given as in production. They are scaled down together with the default settings.
 
-use mako_raft::ids::Level;
 use mako_raft::types::snapshot::{Activity, DatabaseState, RequestState};
 
 use crate::script::{bank, process, serving, status, step_until};
@@ -160,16 +159,6 @@ fn the_leader_passes_on_the_urgency_of_a_follower_that_cannot_reach_the_saver() 
     block(&mut world, &both_ways(&[1], &[2]));
     assert_eq!(world.ask(3 - saver, |it| it.request_snapshot(false)), Some(Ok(())));
     assert!(step_until(&mut world, 1_000, |it| !process(it, saver).applier.has_paced_save()) < 20);
-    Ok(())
-}
-
-#[test]
-fn nothing_is_paced_beside_a_release_that_cannot_say_what_it_waits_for() -> Checked {
-    let mut world = with_large_segments(production(1_000, 76));
-    world.machines[2].software.max_level = Level::OBSERVATIONS;
-    operator::deploy(&mut world)?;
-    run_into(&mut world, Activity::Saving)?;
-    assert!(step_until(&mut world, 20_000, all_have_snapshots) < FULL_SPEED_MS);
     Ok(())
 }
 

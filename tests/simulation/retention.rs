@@ -1,7 +1,7 @@
 //! For whom a full Raft log in memory is kept, and for how long.
 
 use mako_raft::ids::{Level, ProcessId};
-use mako_raft::replica::output::{Status, WaitsFor};
+use mako_raft::replica::output::WaitsFor;
 use mako_raft::types::members::{MemberChange, MemberRequest};
 use mako_raft::types::snapshot::DatabaseState::Diverged;
 
@@ -16,7 +16,7 @@ use crate::sim::plan::Feature::{Discovery, Disks, MixedDisks, SavesAsLeader, Sma
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
-use crate::sim::world::{Software, World};
+use crate::sim::world::World;
 
 /// Replica 1 has the last database besides the leader's, and nothing could rebuild it.
 fn beside_a_witness() -> Result<World, Violation> {
@@ -76,23 +76,6 @@ fn a_member_that_stops_the_shard_again_and_again_is_given_up() -> Checked {
         waits += 1;
     }
     assert!(waits > 1, "one wait is shorter than raft.slow_member_ms");
-    Ok(())
-}
-
-#[test]
-fn a_starved_database_of_an_earlier_release_is_given_up_too() -> Checked {
-    let mut plan = Plan { features: Plan::fixed(0, &[SmallLog]).features, ..bank(0, &[]) };
-    (plan.limits.log_memory_bytes, plan.timing.absent_ms) = (32 << 10, 2_000);
-    let mut world = World::new(plan, Detail::Nothing);
-    world.machines[1].software.max_level = Level::HOST_STATE;
-    operator::deploy(&mut world)?;
-    world.run_ms(10_000)?;
-    world.kill(2, "crash");
-    world.start(2);
-    world.expect("a witness votes", |it| process(it, 2).votes() && status(it, 2).is_witness)?;
-    world.for_good(|it| fail(it, both_ways(&[0], &[1]), Loss::LargeFrames, (1, 1), None))?;
-    world.run_ms(10_000)?;
-    assert_eq!(seconds_served(&mut world, 40)?, 40);
     Ok(())
 }
 
@@ -225,27 +208,6 @@ fn a_follower_that_replays_after_a_load_keeps_the_log_for_a_slow_member() -> Che
 }
 
 #[test]
-fn a_leader_at_level_0_without_a_majority_keeps_the_log_for_an_absent_member() -> Checked {
-    let mut plan = Plan::fixed(0, &[SmallLog]);
-    (plan.limits.log_memory_bytes, plan.load.log_bytes) = (16 << 10, 1_000);
-    plan.timing.absent_ms = 3_000;
-    let mut world = World::new(plan, Detail::Nothing);
-    world.machines[1].software = Software::FIRST;
-    (0..3).for_each(|it| world.start(it));
-    world.run_ms(2_000)?;
-    let absent = process(&world, 2).id;
-    world.freeze(absent);
-    world.run_ms(2_800)?;
-    assert!(status(&world, 0).commit > status(&world, 2).last);
-    world.close(1);
-    world.run_ms(2_000)?;
-    world.thaw(absent);
-    world.run_ms(3_000)?;
-    assert_eq!(seconds_served(&mut world, 5)?, 5);
-    Ok(())
-}
-
-#[test]
 fn a_leader_whose_callback_hangs_gives_way_to_a_database_that_only_a_witness_reaches() -> Checked {
     let plan = bank(0, &[SmallLog]);
     let mut world = compacted(Plan { features: Plan::fixed(0, &[SmallLog]).features, ..plan })?;
@@ -327,28 +289,6 @@ fn a_follower_without_a_disk_can_succeed_a_leader_that_kept_entries_for_an_absen
     world.run_ms(10_000)?;
     world.kill(0, "crash");
     unblock(&mut world, &paths);
-    world.run_ms(10_000)?;
-    assert_eq!(seconds_served(&mut world, 5)?, 5);
-    Ok(())
-}
-
-#[test]
-fn a_follower_without_a_disk_keeps_a_bounded_log_at_level_0() -> Checked {
-    let mut plan = Plan::fixed(0, &[Disks, MixedDisks, SmallLog]);
-    (plan.limits.log_memory_bytes, plan.load.log_bytes) = (32 << 10, 1_000);
-    (plan.timing.absent_ms, plan.load.gap_us) = (20_000, 40_000);
-    let mut world = World::new(plan, Detail::Nothing);
-    world.machines[2].software.max_level = Level(0);
-    for machine in 0..3 {
-        world.machines[machine].has_disk = machine == 0;
-        world.start(machine);
-    }
-    world.run_ms(1_000)?;
-    world.with(2, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(15_000)?;
-    let Status { level, log_bytes, .. } = status(&world, 1);
-    assert_eq!((world.executing(0), level), (Some(0), Some(Level(0))));
-    assert!((64 << 10..96 << 10).contains(&log_bytes), "{log_bytes}");
     world.run_ms(10_000)?;
     assert_eq!(seconds_served(&mut world, 5)?, 5);
     Ok(())
@@ -543,19 +483,13 @@ fn a_new_shard_trims_long_before_its_log_is_half_full() -> Checked {
 }
 
 #[test]
-fn a_new_shard_serves_at_level_0_until_its_learner_has_offered_level_1() -> Checked {
-    for (software, level) in [(Software::FIRST, Level(0)), (Software::CURRENT, Level::LOG_STARTS)] {
-        let mut world = World::new(Plan { learners: 1, ..Plan::fixed(0, &[]) }, Detail::Nothing);
-        (0..3).for_each(|it| world.start(it));
-        world.expect("the voters serve", |it| it.has_served_since(0))?;
-        assert_eq!(status(&world, 0).level, Some(Level(0)));
-        world.machines[3].software = software;
-        world.start(3);
-        world.expect("the learner is admitted", |it| process(it, 3).has_seat())?;
-        world.run_ms(1_000)?;
-        assert_eq!(status(&world, 0).level, Some(level));
-    }
-    Ok(())
+fn a_new_shard_has_the_current_level_before_it_serves_although_its_learner_is_away() -> Checked {
+    let mut world = World::new(Plan { learners: 1, ..Plan::fixed(0, &[]) }, Detail::Nothing);
+    (0..3).for_each(|it| world.start(it));
+    world.expect("a host executes", |it| it.executing(0).is_some())?;
+    assert_eq!(status(&world, 0).level, Some(Level::CURRENT));
+    world.start(3);
+    world.expect("the learner is admitted", |it| process(it, 3).has_seat())
 }
 
 #[test]

@@ -7,9 +7,6 @@ use crate::helper;
 /// the host's, and a host that never calls this has format 0. It can be called at any time after
 /// mako_raft_setup, and holds until the shutdown. A shard handle takes its format from
 /// mako_raft_extended_host instead.
-///
-/// Once every member supports level 10 and has declared a format above 0, the shard moves to that
-/// level, which ends the possibility of a rollback. A lower raft.level_max on any member prevents that.
 #[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_set_host_format(newest: u32) {
     infallible((), || helper::set_host_format(newest));

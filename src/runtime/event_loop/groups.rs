@@ -82,11 +82,8 @@ impl Groups {
                         network.reject(from, &what);
                     }
                 }
-                TransportEvent::Up { peer, run, levels } => {
-                    self.shared_with(peer, |it| it.peer_up(peer, run, levels));
-                    if network.transport().reads_disk_reports(peer) {
-                        self.shared_with(peer, |it| it.peer_reads_disk_reports(peer));
-                    }
+                TransportEvent::Up { peer, run } => {
+                    self.shared_with(peer, |it| it.peer_up(peer, run))
                 }
                 TransportEvent::OtherFiles { peer, files } => {
                     self.shared_with(peer, |it| it.peer_has_files(peer, files))

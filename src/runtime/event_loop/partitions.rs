@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use crate::ids::{Level, PartitionId, Slot};
+use crate::ids::{PartitionId, Slot};
 use crate::replica::output::{Gate, WorkItem};
 use crate::replica::{Allowance, Replica};
 use crate::runtime::host::RuntimeHost;
@@ -81,12 +81,6 @@ impl Partitions {
 
     pub fn set_allowance(&self, partition: PartitionId, allowance: Allowance) {
         self.at(self.position(partition)).intake().set_allowance(allowance);
-    }
-
-    pub fn set_level(&self, level: Level) {
-        for partition in self.iter() {
-            partition.intake().set_level(level);
-        }
     }
 
     pub fn has_queued_logs(&self) -> bool {

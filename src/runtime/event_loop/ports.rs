@@ -303,10 +303,7 @@ impl Ports for GroupPorts<'_> {
                     read.end(result);
                 }
             }
-            Event::Level(level) => {
-                group.partitions.set_level(level);
-                network.transport_mut().require_level(level);
-            }
+            Event::Level(level) => network.transport_mut().require_level(level),
             Event::Notice(Severity::Info, text) => log::info!("{prefix}{text}"),
             Event::Notice(Severity::Warning, text) => log::warn!("{prefix}{text}"),
             Event::Notice(Severity::Error, text) => log::error!("{prefix}{text}"),

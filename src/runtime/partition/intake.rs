@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use super::buffers::Buffers;
 use super::ledger::Ledger;
 use super::refusal::Refusal;
-use crate::ids::{Level, PartitionId};
+use crate::ids::PartitionId;
 use crate::replica::output::Gate;
 use crate::replica::payload::{self, Chunk, ChunkWriter, Origin, PER_LOG_BYTES};
 use crate::replica::{Allowance, Amount};
@@ -167,8 +167,10 @@ impl Intake {
         buffers: Arc<Buffers>,
         wakeup: Arc<Wakeup>,
     ) -> Self {
-        let queue =
-            Mutex::new(Queue { gate: Some(Gate::Closed { leader: None }), ..Queue::default() });
+        let compressor = (buffers.compression.as_ref())
+            .map(|(workers, _)| Compressor::new(workers.clone(), buffers.long.clone()));
+        let (gate, chunks) = (Some(Gate::Closed { leader: None }), Chunks::new(compressor));
+        let queue = Mutex::new(Queue { gate, chunks, ..Queue::default() });
         let (is_filled, queued_bytes, waiting, is_watched, ledger) = Default::default();
         Self {
             partition,
@@ -675,14 +677,6 @@ impl Intake {
     pub fn can_take(&self) -> bool {
         self.is_filled()
             && (self.buffers.compression.is_none() || locked(&self.queue).chunks.can_pop())
-    }
-
-    /// Chunks are compressed if the settings ask for it and the shard's level allows it.
-    pub fn set_level(&self, level: Level) {
-        let compression = self.buffers.compression.as_ref().filter(|_| level >= Level::COMPRESSION);
-        let compressor = compression
-            .map(|(workers, _)| Compressor::new(workers.clone(), self.buffers.long.clone()));
-        locked(&self.queue).chunks.set_compressor(compressor);
     }
 
     /// The oldest chunk, unless it is being compressed. It then still counts as queued.

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use mako_raft::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
+use mako_raft::ids::{GroupId, PartitionId, ProcessId, RunId, Time};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::output::{Gate, Leadership};
 use mako_raft::replica::{wire, Limits, ReplicaConfig, Timing};
@@ -34,7 +34,6 @@ pub fn config(process: u16, run: RunId) -> ReplicaConfig {
         members: None,
         partitions: vec![P0, P1],
         own_partitions: vec![P0, P1],
-        levels: Levels::OURS,
         designated: Some(ProcessId(0)),
         preferred: Some(ProcessId(0)),
         campaign_at_start: true,
@@ -118,8 +117,8 @@ impl Cluster {
         };
         let mut host = Host::new(config, recovered);
         for (&other, peer) in &mut self.hosts {
-            host.replica.peer_up(ProcessId(other), peer.origin.run, Levels::OURS);
-            peer.replica.peer_up(ProcessId(process), run, Levels::OURS);
+            host.replica.peer_up(ProcessId(other), peer.origin.run);
+            peer.replica.peer_up(ProcessId(process), run);
         }
         self.hosts.insert(process, host);
     }

@@ -81,21 +81,11 @@ fn another_version_a_failed_callback_and_a_stopped_voter_make_the_check_incomple
 }
 
 #[test]
-fn a_check_is_refused_without_a_callback_or_below_its_level() {
+fn a_check_is_refused_without_a_callback() {
     let is_refused = |result, part| matches!(result, Err(Error::Refused(it)) if it.contains(part));
     let layout = Layout::new();
     let plain = Replica::start(&layout.in_memory("a"), Execution::AfterCommit);
     assert!(is_refused(plain.shard.check(SOON), "no digest callback"));
-
-    let plan = Plan::new(Execution::AfterCommit);
-    let [a, b] = ["a", "b"].map(|name| plan.member(name));
-    let plan = Plan { settings: &[("level_max", "6")], ..plan };
-    let c = plan.member("c");
-    a.wait_until_healthy();
-    for member in [&a, &b, &c] {
-        assert!(is_refused(member.shard.check(SOON), "raft.level_max"));
-    }
-    shut_down_all([&a, &b, &c]);
 }
 
 #[test]

@@ -95,14 +95,14 @@ impl Authority {
 }
 
 fn identity(fingerprint: u64) -> Identity {
-    let (levels, claims) = (Levels { min: Level(0), max: Level::OBSERVATIONS }, Claims::default());
+    let (levels, claims) = (Levels::OURS, Claims { is_current: true, ..Claims::default() });
     Identity {
         me: ProcessId(1),
         run: RunId(7),
         fingerprint,
         former: None,
         levels,
-        required: None,
+        required: Level::CURRENT,
         claims,
     }
 }

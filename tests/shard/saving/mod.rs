@@ -184,22 +184,6 @@ fn the_level_for_scans_is_raised_before_the_first_tick() {
 }
 
 #[test]
-fn below_level_7_a_scan_holds_delivery_and_needs_no_later_entries() {
-    let layout = Layout::new();
-    let replicas = start(|name| layout.in_memory(name).set("level_max", "6"), SaveMode::LiveScan);
-    replicas[0].request_snapshot();
-    let scanner = &replicas[saver(&replicas)];
-    replicas[0].write("during");
-    scanner.wait_for_status(|it| it["snapshot"]["backlog_entries"] == 1);
-    scanner.host.finish_saves();
-    let holdings = replicas[0].backup().holdings;
-    assert_eq!(holdings.complete_at().0, 0);
-    assert_eq!(holdings.snapshot.unwrap().bytes(), "before".len() as u64);
-    assert_eq!(scanner.read(), ["before", "during"]);
-    shut_down_all(&replicas);
-}
-
-#[test]
 fn a_replica_in_memory_keeps_the_entries_of_a_peers_scan_for_its_backup() {
     let layout = Layout::new();
     let builder = |name: &str| layout.in_memory(name).set("log_memory_bytes", "8MiB");

@@ -74,7 +74,6 @@ table! {
         TakeoverInUndo "further takeovers before an undo has ended",
         OldHostLeads "leaderships of a host without a watermark",
         HostFormat "turns with a host format above 0",
-        HostFormatHeldBack "turns with a host format that a level holds back",
         Upgrade "upgrades",
         Addition "added members",
         Move "moved members",

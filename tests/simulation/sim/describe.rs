@@ -28,9 +28,6 @@ pub fn describe(message: &PeerMessage) -> String {
         PeerMessage::Welcome(lineage, id) => {
             format!("welcome as {id} of lineage {:016x}", lineage.id)
         }
-        PeerMessage::CutOff { term, reason, .. } => {
-            format!("cut off by the leader of {term}: {reason}")
-        }
         PeerMessage::Restore(lineage) => format!("may continue lineage {lineage:016x} alone"),
         PeerMessage::AskFitness(fitness) => format!("would campaign with {fitness:?}"),
         PeerMessage::Fitness(fitness) => format!("has {fitness:?}"),

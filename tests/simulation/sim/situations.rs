@@ -1,6 +1,5 @@
 //! Rare situations in which bugs have been found. A test names a range of seeds that must reach each.
 
-use mako_raft::ids::Level;
 use mako_raft::replica::output::{Role, Status};
 use mako_raft::types::assessment::{Shortfall, Voter};
 use mako_raft::types::snapshot::{Activity, DatabaseState, OnStepDown, RequestState};
@@ -9,7 +8,7 @@ use super::checks::recovery::ledger::has_no_executor;
 use super::checks::tolerance::blank_voters;
 use super::process::Process;
 use super::world::network::Loss;
-use super::world::{LifeId, MachineId, Software, World};
+use super::world::{LifeId, MachineId, World};
 
 /// A process just after one of its turns.
 #[derive(Clone, Copy)]
@@ -162,10 +161,6 @@ table! {
         FarAheadOfLearners "a lone voter is far ahead of the learners that it needs" => |it| {
             it.leads() && it.status.voter_members.len() == 1 && it.others().any(|other| other.status.role_kind == Role::Learner && other.status.last.0 + 500 < it.status.last.0)
         },
-        EarlierLearner "a learner of an earlier release is a member of a shard that wants compression" => |it| {
-            let compresses = it.world.cx.plan.has(super::plan::Feature::Compression);
-            compresses && it.status.role_kind == Role::Learner && it.life.software.max_level < Level::COMPRESSION
-        },
 
         // Databases.
 
@@ -177,8 +172,6 @@ table! {
             let is_cut_off = |clean: Scene| clean.others().filter(|other| clean.loses(other.life.machine, Loss::AllFrames)).count() >= 2;
             it.serves() && it.is(DatabaseState::Diverged) && it.others().any(|other| other.is(DatabaseState::Clean) && is_cut_off(other))
         },
-        ReloadBesideLevel0 "a former leader needs a reload beside the first release" =>
-            |it| it.awaits_reload() && it.others().any(|it| it.life.software == Software::FIRST),
         ReloadUnderWitness "a database that awaits a reload follows a witness" =>
             |it| it.awaits_reload() && it.others().any(|it| it.leads() && it.is_witness()),
         LastBacklog "the last follower with a database holds a backlog" => |it| {
@@ -186,9 +179,6 @@ table! {
         },
         NoLedgerMayExecute "every ledger has lost or dropped a log, or has no database" =>
             |it| it.leads() && it.life.host.ledger().is_some() && has_no_executor(it.world),
-        LastResortAtLevel2 "a last-resort save is needed beside a peer of level 2" => |it| {
-            it.life.snapshots.has_saved_as_last_resort() && it.others().any(|it| it.life.software.max_level == Level::HOST_STATE)
-        },
         LateWorkers "the workers of an undeclared host keep running during an adoption" =>
             |it| it.life.snapshots.may_adopt(it.status) && it.life.host.ledger().is_some_and(|it| it.runs_late()),
         LostAdopter "an adopter ends after it has stored its candidate" =>
@@ -200,7 +190,7 @@ table! {
         // Snapshots and compaction.
 
         SkippedReplayLeads "a host leads after a restart that skipped the replay of compressed entries" =>
-            |it| it.life.seen.has_skipped_replay && it.serves() && it.status.level >= Some(Level::COMPRESSION),
+            |it| it.life.seen.has_skipped_replay && it.serves() && it.world.cx.plan.has(super::plan::Feature::Compression),
         SecondAttempt "a replica on disk recovers after a failed attempt" => |it| {
             let counters = it.status.snapshot.counters;
             it.status.is_recoverable == Some(true) && !it.is_witness() && counters.fetches > 0 && counters.failed_loads > 0

@@ -19,7 +19,7 @@ use super::process::Process;
 use super::table::Set;
 use super::trace::Detail;
 use super::world::disk::Damage;
-use super::world::{self, LifeId, MachineId, Software, World};
+use super::world::{self, LifeId, MachineId, World};
 
 type Answer = Result<Vec<String>, String>;
 
@@ -213,10 +213,7 @@ fn control_process(world: &mut World, words: &[&str]) -> Result<bool, String> {
             place.twin = place.process.take();
             world.start(machine(who)?);
         }
-        ["start", "an", "earlier", "version", "of", ref all @ ..] => {
-            start(world, all, Software::FIRST)?
-        }
-        ["start", ref all @ ..] => start(world, all, Software::CURRENT)?,
+        ["start", ref all @ ..] => start(world, all)?,
         ["end", "the", "older", "twin", "of", who] => {
             world.end(twin(world, who)?, "the older twin is stopped")
         }
@@ -309,9 +306,8 @@ fn give_command(world: &mut World, words: &[&str]) -> Result<(), String> {
     Ok(())
 }
 
-fn start(world: &mut World, all: &[&str], software: Software) -> Result<(), String> {
+fn start(world: &mut World, all: &[&str]) -> Result<(), String> {
     for who in all {
-        world.machines[machine(who)?].software = software;
         world.start_as_it_is(machine(who)?);
     }
     Ok(())

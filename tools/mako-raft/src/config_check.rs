@@ -8,7 +8,6 @@ use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::settings::{BootstrapMode, PreferredLeader, WithoutChoice};
 use mako_raft::config::topology::{Process, Role, Topology};
 use mako_raft::config::{self, ConfigError, Configuration};
-use mako_raft::ids::Level;
 use mako_raft::shard::plaintext;
 use mako_raft::types::cluster::Place;
 
@@ -100,11 +99,6 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
     let cluster = ClusterFile::of(configuration).map_err(|error| error.to_string())?;
     if let Some((file, place)) = &cluster {
         file.check_names().map_err(|error| error.to_string())?;
-        if settings.level_max < Level::CLUSTER {
-            return Err(
-                format!("raft.cluster needs {}; remove raft.level_max", Level::CLUSTER).into()
-            );
-        }
         let _ = writeln!(text, "cluster: {place}");
     }
     configuration.former.iter().for_each(|former| text += &changes(former, topology));

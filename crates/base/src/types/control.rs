@@ -80,20 +80,6 @@ impl Control {
         (u128::from(id.index.0) | u128::from(id.digest) << 64).to_le_bytes()
     }
 
-    /// The level that the shard must have reached before this entry.
-    pub fn level(&self) -> Level {
-        match self {
-            Control::Prefer(_) | Control::Void => Level(0),
-            Control::Level(level) => *level,
-            Control::Adopt(_) => Level::ADOPTION,
-            Control::Members(_) => Level::MEMBERS,
-            Control::AdoptSnapshot(_) => Level::EPOCHS,
-            Control::Cluster(_) => Level::CLUSTER,
-            Control::Finding(Finding::Confirmed(..)) => Level::ORIGINS,
-            Control::Takeover | Control::CleanStop | Control::Check(_) | Control::Finding(_) => Level::WATERMARK,
-        }
-    }
-
     /// The body of the entry.
     pub fn encode(&self) -> Vec<u8> {
         match self {

@@ -21,9 +21,8 @@ pub struct Write {
     /// The log begins anew behind this: what was written before is void, and the entries go on at its index + 1. It comes
     /// with a hard state whose commit index is at or behind it, and `must_sync`; a crash leaves all of this write or nothing.
     pub start: Option<Box<LogStart>>,
-    /// The log could begin after this entry. Everything before it stays until `cut` names it. It comes with the hard state.
-    /// Below [`Level::LIGHT_CHECKPOINTS`], it also comes with all later entries again, and `must_sync`; from that level on,
-    /// with no entries. A crash leaves all of this write or nothing.
+    /// The log could begin after this entry. Everything before it stays until `cut` names it. It comes with the hard state,
+    /// and with no entries. A crash leaves all of this write or nothing.
     pub checkpoint: Option<Box<LogStart>>,
     /// What lies before the checkpoint at this entry is not needed any more.
     pub cut: Option<LogIndex>,
@@ -34,19 +33,6 @@ pub struct Write {
     pub entries: Vec<Entry>,
     /// False when only the commit index changed: no sync needed before `persisted`.
     pub must_sync: bool,
-}
-
-impl Write {
-    /// Whether it has a checkpoint that leaves the later entries where they are.
-    pub fn has_light_checkpoint(&self) -> bool {
-        self.checkpoint.as_ref().is_some_and(|start| start.level >= Level::LIGHT_CHECKPOINTS)
-    }
-
-    /// Whether it shows that the shard is at `level` or above, or is moving there.
-    pub fn reaches_level(&self, level: Level) -> bool {
-        self.start.iter().chain(&self.checkpoint).any(|start| start.level >= level)
-            || self.entries.iter().any(|entry| level_after(entry) >= level)
-    }
 }
 
 /// The shard is at least at this level once `entry` is committed.

@@ -10,10 +10,6 @@ use super::reader::{Malformed, Reader};
 /// One step of a transfer. The receiver numbers its transfers, and each step names one.
 #[derive(Clone, Debug, PartialEq)]
 pub enum StateMessage {
-    /// To a member with a complete database: save it behind this entry or a later one, and send it.
-    Ask(LogIndex),
-    /// It is being saved behind this log start. The states of these partitions follow.
-    Begins(Box<LogStart>, Vec<PartitionId>),
     /// The bytes of a partition's state from this one on.
     Piece(PartitionId, u64, Bytes),
     /// The partition's state is whole, and has so many bytes.
@@ -29,7 +25,7 @@ pub enum StateMessage {
 impl StateMessage {
     /// It must stay behind the pieces that were sent before it.
     pub(super) fn keeps_its_place(&self) -> bool {
-        matches!(self, Self::Begins(..) | Self::Piece(..) | Self::Ends(..))
+        matches!(self, Self::Piece(..) | Self::Ends(..))
     }
 }
 

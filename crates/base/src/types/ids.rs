@@ -42,48 +42,18 @@ number!(
     /// adds to it, once every member knows that.
     Level(u16), "level ");
 
-/// What each level added. A message that needs one is sent to a process whose [`Levels::know`] it, an entry written where the
-/// shard is at it.
 impl Level {
-    /// Log starts, and questions about the others' logs before a campaign.
-    pub const LOG_STARTS: Level = Level(1);
-    /// Host state, from one process to another.
-    pub const HOST_STATE: Level = Level(2);
-    /// Snapshot adverts, manifests, resumable transfers and credit. It concerns single links, and is never committed.
-    pub const SNAPSHOTS: Level = Level(3);
-    /// The entry that records an adopted database.
-    pub const ADOPTION: Level = Level(4);
-    /// The member table, in entries, log starts and messages.
-    pub const MEMBERS: Level = Level(5);
-    /// Requests for a read index. They concern single links, so the shard need not be at this level.
-    pub const READS: Level = Level::MEMBERS;
-    /// A member's health in its reports. It concerns single links, so the shard need not be at this level.
-    pub const HEALTH: Level = Level(6);
-    /// The details in a standing. They concern single links too.
-    pub const DETAILS: Level = Level::HEALTH;
-    /// Adoption by checksum, database epochs in log starts, and the mark of a snapshot that is not clean.
-    pub const EPOCHS: Level = Level::HEALTH;
-    /// Timestamps, takeovers and clean stops, digests, and snapshots that depend on later entries.
+    /// Every peer supports it, and a leader commits it before anything else.
+    pub const CURRENT: Level = Level(11);
+
+    // What stored logs can imply. Only the meaning of a finding still depends on it.
+
+    /// Timestamps, takeovers and clean stops.
     pub const WATERMARK: Level = Level(7);
-    /// The kind of host in a standing, and the withdrawal from an adoption. Both concern single links.
-    pub const HOSTS: Level = Level(8);
-    /// The origins of databases in snapshots, adverts and checks, and the findings in log starts.
-    pub const ORIGINS: Level = Level::HOSTS;
-    /// The entries of a shard in a cluster, and its epoch in log starts.
-    pub const CLUSTER: Level = Level::HOSTS;
-    /// Entries whose logs are compressed.
+    /// Clusters, and the origins of databases in snapshots and findings.
+    pub const ORIGINS: Level = Level(8);
+    /// Compressed entries.
     pub const COMPRESSION: Level = Level(9);
-    /// The format of a host in a standing. The shard must be at this level before a host writes a format above 0.
-    pub const HOST_FORMATS: Level = Level(10);
-    /// Histories, links and drains in a standing, shortfalls in a report, and heartbeats and incarnations between shards.
-    /// They concern single links, so the shard need not be at this level.
-    pub const OBSERVATIONS: Level = Level::HOST_FORMATS;
-    /// Checkpoints that do not rewrite the entries after them.
-    pub const LIGHT_CHECKPOINTS: Level = Level(11);
-    /// A history names the terms that it has skipped. This too concerns single links.
-    pub const SKIPPED_TERMS: Level = Level::LIGHT_CHECKPOINTS;
-    /// Replay marks and shortcuts in an advert. They concern single links, so the shard need not be at this level.
-    pub const REPLAY_TIMES: Level = Level::LIGHT_CHECKPOINTS;
 }
 
 /// The levels that a process speaks, both ends included.
@@ -96,13 +66,8 @@ pub struct Levels {
 }
 
 impl Levels {
-    /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level::LIGHT_CHECKPOINTS };
-
-    /// It understands what `level` added.
-    pub fn know(self, level: Level) -> bool {
-        self.max >= level
-    }
+    /// Those of this version. The lowest stays 0, or a shard of 0.7.0 below level 11 would refuse it.
+    pub const OURS: Levels = Levels { min: Level(0), max: Level::CURRENT };
 
     /// It can be a member of a shard at `level`.
     pub fn contains(self, level: Level) -> bool {

@@ -162,15 +162,6 @@ pub enum PeerMessage {
     Refused(Ballot),
     /// You are this member of this lineage: start from its first index.
     Welcome(Lineage, MemberId),
-    /// You can't be rebuilt from my log: a leader says so that knows no log starts.
-    CutOff {
-        /// The lineage that the sender leads.
-        lineage: u64,
-        /// In this term.
-        term: Term,
-        /// For the receiver's operator.
-        reason: String,
-    },
     /// A Raft message between members of the lineage with this id.
     Raft(u64, Box<raft::eraftpb::Message>),
     /// Progress beyond Raft's.

@@ -109,7 +109,7 @@ pub fn needs_cluster_level(entry: &[u8]) -> bool {
 pub fn implied_level(entry: &[u8]) -> Level {
     match () {
         _ if is_compressed(entry) => Level::COMPRESSION,
-        _ if needs_cluster_level(entry) => Level::CLUSTER,
+        _ if needs_cluster_level(entry) => Level::ORIGINS,
         _ if needs_watermark_level(entry) => Level::WATERMARK,
         _ => Level(0),
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use super::ids::LogIndex;
 use super::snapshot::DatabaseState;
 
-/// Sent to processes of [`super::ids::Level::READS`] and later. The number is the follower's last
+/// The number is the follower's last
 /// read, and the message covers all earlier ones too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadMessage {
@@ -20,8 +20,6 @@ pub enum ReadMessage {
 pub enum ReadError {
     /// The local database is missing, loading or diverged.
     Database(DatabaseState),
-    /// The leader runs an earlier release, or is limited by `raft.level_max`.
-    OldLeader,
     /// The shard continues without this replica.
     Excluded,
     /// The replica is shutting down.
@@ -36,9 +34,6 @@ impl fmt::Display for ReadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Database(state) => return write!(f, "the local database is {state}"),
-            Self::OldLeader => {
-                "the leader does not support read barriers; upgrade it, or raise its raft.level_max"
-            }
             Self::Excluded => "this replica no longer belongs to the shard",
             Self::ShuttingDown => "this replica is shutting down",
             Self::NoLeader => "no leader confirmed its leadership within the timeout",

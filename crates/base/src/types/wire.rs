@@ -49,7 +49,6 @@ const ACCEPT: u8 = 4;
 const ACCEPTED: u8 = 5;
 const REFUSED: u8 = 6;
 const WELCOME: u8 = 7;
-const CUT_OFF: u8 = 8;
 const RAFT: u8 = 9;
 const REPORT: u8 = 10;
 const PREFER: u8 = 11;
@@ -78,8 +77,6 @@ const OBSERVATIONS: u8 = 4;
 /// Another one: the skipped terms of their history follow the observations.
 const SKIPPED_TERMS: u8 = 8;
 
-const ASK_STATE: u8 = 1;
-const STATE_BEGINS: u8 = 2;
 const STATE_PIECE: u8 = 3;
 const STATE_ENDS: u8 = 4;
 const STATE_TAKEN: u8 = 5;
@@ -242,16 +239,6 @@ impl Writer<'_> {
     fn state(&mut self, step: &StateMessage) {
         let tail = &mut *self.tail;
         match step {
-            StateMessage::Ask(from) => {
-                tail.put_u8(ASK_STATE);
-                tail.put_u64_le(from.0);
-            }
-            StateMessage::Begins(start, partitions) => {
-                tail.put_u8(STATE_BEGINS);
-                tail.put_u32_le(partitions.len() as u32);
-                partitions.iter().for_each(|partition| tail.put_u32_le(partition.0));
-                tail.put_slice(&start.encode());
-            }
             StateMessage::Piece(partition, at, bytes) => {
                 self.of_state(STATE_PIECE, *partition, *at);
                 self.tail.put_u32_le(bytes.len() as u32);
@@ -377,12 +364,6 @@ impl Encoder {
                 w.tail.put_u8(WELCOME);
                 w.tail.put_u64_le(id.get());
                 w.lineage(lineage);
-            }
-            PeerMessage::CutOff { lineage, term, reason } => {
-                w.tail.put_u8(CUT_OFF);
-                w.tail.put_u64_le(*lineage);
-                w.tail.put_u64_le(term.0);
-                w.tail.put_slice(reason.as_bytes());
             }
             PeerMessage::Raft(lineage, message) => {
                 w.tail.put_u8(RAFT);
@@ -568,19 +549,6 @@ impl Reader {
 
     fn state(&mut self) -> Result<StateMessage, WireError> {
         Ok(match self.u8()? {
-            ASK_STATE => StateMessage::Ask(LogIndex(self.u64()?)),
-            STATE_BEGINS => {
-                let count = self.u32()? as usize;
-                if count > self.rest().len() / 4 {
-                    return Err(WireError("more partitions than bytes"));
-                }
-                let mut partitions = Vec::with_capacity(count);
-                for _ in 0..count {
-                    partitions.push(PartitionId(self.u32()?));
-                }
-                let start = LogStart::decode(self.bytes(self.rest().len())?)?;
-                StateMessage::Begins(Box::new(start), partitions)
-            }
             STATE_PIECE => {
                 let (partition, at) = (PartitionId(self.u32()?), self.u64()?);
                 let length = self.u32()? as usize;
@@ -723,10 +691,6 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             let id = r.member_id()?;
             PeerMessage::Welcome(r.lineage()?, id)
         }
-        CUT_OFF => {
-            let (lineage, term) = (r.u64()?, Term(r.u64()?));
-            PeerMessage::CutOff { lineage, term, reason: r.text()? }
-        }
         RAFT => r.raft()?,
         REPORT => {
             let (delivered, droppable, flags) = (LogIndex(r.u64()?), LogIndex(r.u64()?), r.u8()?);
@@ -820,7 +784,6 @@ mod tests {
             PeerMessage::Accepted(ballot),
             PeerMessage::Refused(ballot),
             PeerMessage::Welcome(lineage(), MemberId::new(9).unwrap()),
-            PeerMessage::CutOff { lineage: 77, term: Term(3), reason: "too late".into() },
             PeerMessage::Restore(77),
             PeerMessage::AskFitness(Fitness { log_end: (Term(3), LogIndex(12)), is_fit: true, has_accepted: false }),
             PeerMessage::Fitness(Fitness { has_accepted: true, ..Fitness::default() }),
@@ -829,8 +792,6 @@ mod tests {
             PeerMessage::Report(Report { credit: Some(Credit { bytes: 9, received: LogIndex(8) }), ..Report::default() }),
             log_start(),
             PeerMessage::Prefer(Preference { origin, number: 1, preferred: None }),
-            PeerMessage::State(7, StateMessage::Ask(LogIndex(9))),
-            PeerMessage::State(7, StateMessage::Begins(Box::new(sample(20, 3)), vec![PartitionId(0), PartitionId(4)])),
             PeerMessage::State(7, StateMessage::Piece(PartitionId(4), 12, Bytes::from_static(b"state"))),
             PeerMessage::State(7, StateMessage::Ends(PartitionId(4), 17)),
             PeerMessage::State(7, StateMessage::Taken(PartitionId(4), 17)),
@@ -888,7 +849,7 @@ mod tests {
     fn every_truncation_and_every_extension_is_refused() {
         let ends_in_text = |message: &PeerMessage| {
             let is_reason = |step: &StateMessage| matches!(step, StateMessage::Over(_) | StateMessage::Refused(_));
-            matches!(message, PeerMessage::CutOff { .. }) || matches!(message, PeerMessage::State(_, step) if is_reason(step))
+            matches!(message, PeerMessage::State(_, step) if is_reason(step))
         };
         for message in samples().into_iter().filter(|message| !ends_in_text(message)) {
             let bytes = joined(&encode(GroupId(3), &message));

@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn the_shared_settings_are_inherited_unless_the_process_has_its_own() {
-        let settings = "shard_name=x bootstrap=manual preferred_leader=b level_max=7 tick_ms=20 \
+        let settings = "shard_name=x bootstrap=manual preferred_leader=b level_max=11 tick_ms=20 \
             heartbeat_ms=400 election_ms=2000 absent_ms=9000 fast_failover=false slow_member_ms=900 \
             pause_timeout_ms=8 check_interval_ms=7 max_log_bytes=1MiB log_disk_bytes=2MiB \
             apply_backlog_ms=6 long_replay_ms=0 compression=lz4 on_step_down=undo";

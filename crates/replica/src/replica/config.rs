@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::types::members::MemberTable;
-use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
+use crate::ids::{GroupId, PartitionId, ProcessId, RunId, Time};
 use crate::types::cluster::Place;
 use crate::types::durable::OlderEntries;
 use crate::types::lineage::history::HistoryRecord;
@@ -45,8 +45,6 @@ pub struct ReplicaConfig {
     pub former: Option<FormerMembers>,
     /// The member table at the start. With `None`, membership changes are refused.
     pub members: Option<Arc<MemberTable>>,
-    /// What this process speaks.
-    pub levels: Levels,
     /// The group's partitions.
     pub partitions: Vec<PartitionId>,
     /// Those whose logs the host gets.

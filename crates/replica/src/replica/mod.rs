@@ -22,7 +22,6 @@
 //! | `transfer/` | Leadership transfer and the preferred leader |
 //! | `bootstrap/` | The first membership, other lineages, a lost quorum and `force-new-cluster` |
 //! | `membership/` | The member table, the admission of members, and what is known about each peer |
-//! | `levels.rs` | When the leader raises the shard's level |
 //! | `flow/` | The window for each follower |
 //! | `replication/` | Applies those windows to raft-rs, and sends the periodic reports |
 //! | `reads/` | The read barrier |
@@ -47,7 +46,6 @@ mod election;
 mod flow;
 mod host;
 mod leader;
-mod levels;
 mod logs;
 mod membership;
 mod node;

@@ -202,13 +202,6 @@ impl MemoryLog {
         *self = Self { hard_state, first: index + 1, term_before_first: term, start: (index, term), ..empty };
     }
 
-    /// The entries behind `index`, through the last, unless some have left memory or together they have more than so many bytes.
-    pub fn tail_behind(&self, index: u64, bytes_max: usize) -> Option<Vec<Entry>> {
-        let from = (index + 1).checked_sub(self.first).filter(|_| index <= self.last())? as usize;
-        let tail = self.entries.range(from..);
-        (tail.clone().map(cost).sum::<usize>() <= bytes_max).then(|| tail.cloned().collect())
-    }
-
     /// The log begins behind `index` from now on, here and, once that is written, on disk.
     pub fn cut(&mut self, index: u64) -> bool {
         let Ok(term) = self.term(index) else { return false };

@@ -45,8 +45,6 @@ pub struct Connection {
     pub run: RunId,
     /// What it speaks.
     pub levels: Levels,
-    /// Whether it accepts reports about disks.
-    pub reads_disk_reports: bool,
     /// When anything was last received.
     pub last_heard: Time,
     /// When anything was last sent.
@@ -62,8 +60,8 @@ pub struct Connection {
     /// When the handshake was done.
     pub since: Time,
     decoder: Decoder,
-    /// The published text that the peer has been sent. `None` if it reads none.
-    sent_text: Option<PublishedText>,
+    /// The published text that the peer has been sent.
+    sent_text: PublishedText,
     /// Length of the next read into the pool.
     read_bytes: usize,
 }
@@ -84,16 +82,14 @@ impl Connection {
             ending: false,
             since: now,
             decoder: Decoder::new(frame_bytes_max),
-            reads_disk_reports: greeting.claims.reads_disk_reports,
-            sent_text: greeting.claims.reads_texts.then(PublishedText::default),
+            sent_text: PublishedText::default(),
             read_bytes: POOL_BYTES,
         }
     }
 
-    /// The peer supports bulk connections. The entries that it sends here go into `slabs`.
-    pub fn enable_link_frames(&mut self, slabs: Option<Arc<Slabs>>) {
-        self.decoder.enable_link_frames(slabs);
-        self.outbox.enable_link_frames();
+    /// The entries that the peer sends here go into `slabs`.
+    pub fn set_slabs(&mut self, slabs: Option<Arc<Slabs>>) {
+        self.decoder.set_slabs(slabs);
     }
 
     /// The link messages that have been read since the last call.
@@ -103,8 +99,8 @@ impl Connection {
 
     /// Queues `text` unless the peer has it. If the queue is full, a later call does so.
     pub fn publish(&mut self, text: &PublishedText) {
-        if self.sent_text.as_ref().is_some_and(|sent| sent != text) && self.outbox.push_published(text.as_str()) {
-            self.sent_text = Some(text.clone());
+        if self.sent_text != *text && self.outbox.push_published(text.as_str()) {
+            self.sent_text = text.clone();
         }
     }
 

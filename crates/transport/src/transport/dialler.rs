@@ -27,8 +27,6 @@ pub struct Dialler {
 struct Target {
     schedule: Schedule,
     is_dialling: bool,
-    /// See [`Purpose::Link`].
-    omits_former_files: bool,
     /// Applies to the next attempt only, because the peer may restart with TLS.
     needs_plaintext: bool,
 }
@@ -52,7 +50,6 @@ impl Dialler {
         let target = Target {
             schedule: Schedule::new(self.limits.redial_min_ms, self.limits.redial_max_ms, seed),
             is_dialling: false,
-            omits_former_files: false,
             needs_plaintext: false,
         };
         self.targets.insert(peer, target);
@@ -81,7 +78,7 @@ impl Dialler {
         let divisor = if peer.is_moving() { MOVING_TIMEOUT_DIVISOR } else { 1 };
         let dial = Dial {
             peer: peer.id(),
-            purpose: Purpose::Link { omits_former_files: target.omits_former_files },
+            purpose: Purpose::Link,
             prefers_tls: !std::mem::take(&mut target.needs_plaintext),
             connect_ms: self.limits.handshake_ms / divisor,
         };
@@ -102,10 +99,6 @@ impl Dialler {
                 target.needs_plaintext = true;
                 target.schedule.repeat_address();
                 Pause::Shortest
-            }
-            Failure::NeedsOtherFingerprint { omits_former_files } => {
-                target.omits_former_files = omits_former_files;
-                Pause::Growing
             }
             Failure::RefusedByPeer(
                 Refusal::Claimed | Refusal::Damaged | Refusal::NotAGreeting,

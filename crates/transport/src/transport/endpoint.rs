@@ -181,11 +181,6 @@ impl Transport {
         self.text = text;
     }
 
-    /// Whether `peer` is connected, and has offered in its handshake to read reports about disks.
-    pub fn reads_disk_reports(&self, peer: ProcessId) -> bool {
-        self.links.get(peer).is_some_and(|link| link.control().reads_disk_reports)
-    }
-
     /// The texts of the connected peers that have published one.
     pub fn published(&self) -> impl Iterator<Item = (ProcessId, &PublishedText)> {
         let texts = self.links.iter().map(|(peer, link)| (peer, link.control().published()));
@@ -211,7 +206,7 @@ impl Transport {
 
     /// The shard is at `level`. Processes that do not support it are disconnected and refused.
     pub fn require_level(&mut self, level: Level) {
-        self.local.policy.identity.required = Some(level);
+        self.local.policy.identity.required = level.max(Level::CURRENT);
         let lost = self.links.require_level(level, self.local.policy.identity.levels);
         self.on_links_lost(lost);
     }
@@ -488,19 +483,17 @@ impl Transport {
                 Ok((handshake, Established::Inquiry(from))) => {
                     self.inquiries.answer(handshake, from, &context)
                 }
-                Ok((handshake, Established::Cluster(theirs))) => {
-                    self.accept_other_shard(handshake, &theirs)
-                }
+                Ok((handshake, Established::Cluster)) => self.accept_other_shard(handshake),
                 Err(failed) => self.on_handshake_failed(&failed),
             }
         }
         has_more
     }
 
-    fn accept_other_shard(&mut self, handshake: Handshake, theirs: &Greeting) {
+    fn accept_other_shard(&mut self, handshake: Handshake) {
         let (address, context) =
             (handshake.address(), self.local.context(&self.peers, &self.links));
-        let cause = match self.cluster.as_mut().map(|it| it.accept(handshake, theirs, &context)) {
+        let cause = match self.cluster.as_mut().map(|it| it.accept(handshake, &context)) {
             Some(Ok(())) => return,
             Some(Err(error)) => error.to_string(),
             None => "raft.cluster is not set here".to_owned(),
@@ -516,14 +509,14 @@ impl Transport {
         if let Some(process) = super::handshake::stranger(&failed.failure, identity) {
             self.inquiries.stranger_refused(process);
         }
-        if let Some(Dial { peer, purpose: Purpose::Link { .. }, .. }) = failed.dial {
+        if let Some(Dial { peer, purpose: Purpose::Link, .. }) = failed.dial {
             self.dialler.failed(peer, &failed.failure, self.local.now);
         }
         self.errors.handshake_failed(failed, &self.local.context(&self.peers, &self.links));
     }
 
     fn open_link(&mut self, handshake: Handshake, theirs: &Greeting) {
-        let Greeting { sender: peer, run, levels, .. } = *theirs;
+        let Greeting { sender: peer, run, .. } = *theirs;
         self.disconnect(peer, format!("replaced by a new connection from incarnation {run}"));
         let (address, dial) = (handshake.address(), handshake.dial());
         let (connection, dialled) = ((handshake.into_channel(), theirs), dial.map(|_| address));
@@ -541,7 +534,7 @@ impl Transport {
         self.prober.link_opened(peer, run, dialled, *now);
         self.events.reset(Topic::Unreachable(peer));
         self.events.reset(Topic::Refused(peer));
-        self.events.push(TransportEvent::Up { peer, run, levels });
+        self.events.push(TransportEvent::Up { peer, run });
         if let Some(files @ (Files::Former | Files::Later)) = compare_files(theirs, policy.identity)
         {
             self.events.push(TransportEvent::OtherFiles { peer, files });

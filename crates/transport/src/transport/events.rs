@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 
-use crate::ids::{Files, Levels, ProcessId, RunId, Time};
+use crate::ids::{Files, ProcessId, RunId, Time};
 use crate::types::cluster::{Heartbeat, ShardReport};
 use crate::types::rate_limiter::RateLimiter;
 
@@ -25,8 +25,6 @@ pub enum TransportEvent {
         peer: ProcessId,
         /// Its incarnation.
         run: RunId,
-        /// The levels that it supports.
-        levels: Levels,
     },
     /// Follows `Up` if the process was started with earlier or later configuration files.
     OtherFiles {
@@ -67,7 +65,7 @@ pub enum TransportEvent {
         /// What it has sent.
         report: Box<ShardReport>,
     },
-    /// A voter of another shard has sent a heartbeat, or runs an earlier release and is connected.
+    /// A voter of another shard has sent a heartbeat.
     ClusterHeartbeat {
         /// Its shard.
         shard: u16,

@@ -5,9 +5,8 @@
 //! With pieces a table of them is between header and body, and it is the XXH3 of that: for each piece its length (u32)
 //! and the XXH3 of its bytes (u64). Together they are the body. So whoever sends a payload to many sums it once.
 //!
-//! Two flags are used only between processes that both support bulk connections. One marks a message about the link itself.
-//! The other says that the receiver's log will retain the body, which then goes into a slab.
-//! A third marks the sender's published text, which only a peer that has offered to read it receives.
+//! One flag marks a message about the link itself, and one the sender's published text. A third says that the receiver's
+//! log will retain the body, which then goes into a slab.
 //!
 //! Copies: small bodies that arrived together are copied once, into one shared chunk. A large body is
 //! received straight into its own buffer; only the part that arrived together with its header is copied.
@@ -48,7 +47,6 @@ const LARGE_STEP_BYTES: usize = 1 << 20;
 const LOOKAHEAD_BYTES: usize = 256;
 
 const FLAG_CHECKSUM: u16 = 1;
-const FLAG_KEEP_ALIVE: u16 = 2;
 const FLAG_LINK_MESSAGE: u16 = 4;
 const FLAG_RETAINED: u16 = 8;
 const FLAG_PUBLISHED: u16 = 16;
@@ -60,8 +58,6 @@ pub enum Purpose {
     Message,
     /// The same, with entries that the receiver's log retains.
     Retained,
-    /// No message: only shows that the sender is alive.
-    KeepAlive,
     /// A message about the link. It is never large.
     Link,
     /// The sender's published text.
@@ -91,7 +87,7 @@ pub enum FrameError {
         /// What is allowed.
         limit: usize,
     },
-    /// Unknown flags, a keep-alive with a body, or a table of too many pieces or of such as are not the body.
+    /// Unknown flags, or a table of too many pieces or of such as are not the body.
     Header,
     /// The body is not what was sent.
     Checksum {
@@ -124,18 +120,12 @@ impl Header {
         Self { length, checksum: Some(xxh3(table)), pieces, purpose: Purpose::Message }
     }
 
-    /// A keep-alive's; no body follows.
-    pub fn of_keep_alive() -> Self {
-        Self { length: 0, checksum: None, pieces: 0, purpose: Purpose::KeepAlive }
-    }
-
     /// Its bytes. The length must be below 4 GiB; the room's frame limit sees to that.
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let length = u32::try_from(self.length).expect("the frame limit is below 4 GiB");
         let mut flags = match self.purpose {
             Purpose::Message => 0,
             Purpose::Retained => FLAG_RETAINED,
-            Purpose::KeepAlive => FLAG_KEEP_ALIVE,
             Purpose::Link => FLAG_LINK_MESSAGE,
             Purpose::Published => FLAG_PUBLISHED,
         };
@@ -160,16 +150,15 @@ impl Header {
         self.length > SMALL_BODY_MAX
     }
 
-    fn decode(bytes: &[u8], limit: usize, has_link_frames: bool) -> Result<Self, FrameError> {
+    fn decode(bytes: &[u8], limit: usize) -> Result<Self, FrameError> {
         let length = u32_at(bytes, 0) as usize;
         let half = |at: usize| u16::from_le_bytes([bytes[at], bytes[at + 1]]);
         let (flags, pieces) = (half(4), half(6));
         let purpose = match flags & !FLAG_CHECKSUM {
             0 => Purpose::Message,
-            FLAG_KEEP_ALIVE if length == 0 => Purpose::KeepAlive,
-            FLAG_RETAINED if has_link_frames => Purpose::Retained,
-            FLAG_LINK_MESSAGE if has_link_frames && length <= SMALL_BODY_MAX => Purpose::Link,
-            FLAG_PUBLISHED if has_link_frames && length <= SMALL_BODY_MAX => Purpose::Published,
+            FLAG_RETAINED => Purpose::Retained,
+            FLAG_LINK_MESSAGE if length <= SMALL_BODY_MAX => Purpose::Link,
+            FLAG_PUBLISHED if length <= SMALL_BODY_MAX => Purpose::Published,
             _ => return Err(FrameError::Header),
         };
         if length > limit {
@@ -293,7 +282,6 @@ pub struct Decoder {
     large: Option<Large>,
     /// Bodies of the chunk that is being cut: start and length.
     spans: Vec<(usize, usize)>,
-    has_link_frames: bool,
     link_messages: Vec<Vec<u8>>,
     published: PublishedText,
     slabs: Option<Arc<Slabs>>,
@@ -303,12 +291,12 @@ impl Decoder {
     /// For bodies of at most `limit` bytes.
     pub fn new(limit: usize) -> Self {
         let published = PublishedText::default();
-        Self { limit, published, carry: Vec::new(), large: None, spans: Vec::new(), has_link_frames: false, link_messages: Vec::new(), slabs: None }
+        Self { limit, published, carry: Vec::new(), large: None, spans: Vec::new(), link_messages: Vec::new(), slabs: None }
     }
 
-    /// Accepts the frames of a peer that supports bulk connections, and puts retained bodies into `slabs`.
-    pub fn enable_link_frames(&mut self, slabs: Option<Arc<Slabs>>) {
-        (self.has_link_frames, self.slabs) = (true, slabs);
+    /// Retained bodies go into `slabs`.
+    pub fn set_slabs(&mut self, slabs: Option<Arc<Slabs>>) {
+        self.slabs = slabs;
     }
 
     /// The last text that the peer has published.
@@ -381,7 +369,7 @@ impl Decoder {
     ) -> Result<&'a [u8], FrameError> {
         let wanted = match self.carry.get(..HEADER_BYTES) {
             None => HEADER_BYTES,
-            Some(header) => match Header::decode(header, self.limit, self.has_link_frames)? {
+            Some(header) => match Header::decode(header, self.limit)? {
                 header if header.is_large() => HEADER_BYTES + header.table_bytes(),
                 header => HEADER_BYTES + header.length,
             },
@@ -417,7 +405,7 @@ impl Decoder {
                 incomplete = true;
                 break;
             };
-            let header = match Header::decode(head, self.limit, self.has_link_frames) {
+            let header = match Header::decode(head, self.limit) {
                 Ok(header) => header,
                 Err(error) => {
                     failure = Some(error);
@@ -447,7 +435,6 @@ impl Decoder {
                 Purpose::Message | Purpose::Retained => self.spans.push((end + HEADER_BYTES, header.length)),
                 Purpose::Link => self.link_messages.push(body.to_vec()),
                 Purpose::Published => self.published = PublishedText::decode(body),
-                Purpose::KeepAlive => {}
             }
             end = next;
         }

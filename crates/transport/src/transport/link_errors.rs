@@ -26,7 +26,7 @@ impl LinkErrors {
     pub fn handshake_failed(&mut self, failed: &FailedHandshake, context: &Context) {
         let Some(cause) = explain_failure(&failed.failure, context.policy) else { return };
         let (peer, cause) = match failed.dial {
-            Some(dial) if matches!(dial.purpose, Purpose::Link { .. }) => {
+            Some(dial) if matches!(dial.purpose, Purpose::Link) => {
                 self.last.insert(dial.peer, cause.clone());
                 (dial.peer, cause)
             }

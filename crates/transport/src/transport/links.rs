@@ -111,8 +111,7 @@ impl Links {
         self.entries.iter().position(|entry| entry.peer == peer)
     }
 
-    /// Opens a link to a peer that has none. The link gets the features that both this process and
-    /// the peer's greeting offer.
+    /// Opens a link to a peer that has none.
     pub fn open(
         &mut self,
         (mut channel, theirs): (Channel, &Greeting),
@@ -138,13 +137,9 @@ impl Links {
             checksum: self.limits.checksum,
         });
         let control = Connection::new(channel, theirs, outbox, self.limits.frame_bytes_max, now);
-        let link = if theirs.role == Role::Control && self.limits.bulk_connections_max > 0 {
-            // A counter is enough, because a bulk connection names the incarnation too.
-            self.last_token += 1;
-            Link::striped(control, config, dialled.is_none().then_some(self.last_token))
-        } else {
-            Link::single(control)
-        };
+        // A counter is enough, because a bulk connection names the incarnation too.
+        self.last_token += 1;
+        let link = Link::new(control, config, dialled.is_none().then_some(self.last_token));
         let index = self.entries.partition_point(|entry| entry.peer < peer);
         self.entries.insert(index, Entry { peer, number, dialled, link });
         Ok(())
@@ -164,7 +159,7 @@ impl Links {
         if let Some(certificate) = channel.session().and_then(Session::peer_certificate) {
             link.add_certificate(certificate);
         }
-        let Some(bulk) = link.bulk_mut() else { return };
+        let bulk = link.bulk_mut();
         let Some(slot) = bulk.free_slot() else { return };
         let direction = if sends { Direction::Outbound } else { Direction::Inbound };
         let token = poller.token(Source::Bulk { link: *number, slot });
@@ -188,9 +183,7 @@ impl Links {
     pub fn handle(&mut self, number: usize, slot: Option<usize>, event: &Event) {
         let Some(entry) = self.entries.iter_mut().find(|it| it.number == number) else { return };
         if let Some(slot) = slot {
-            if let Some(bulk) = entry.link.bulk_mut() {
-                bulk.handle(slot, event);
-            }
+            entry.link.bulk_mut().handle(slot, event);
         } else {
             let control = entry.link.control_mut();
             control.readable |= poller::is_readable(event);
@@ -279,9 +272,6 @@ impl Links {
 
     /// Ends the links to peers that do not support `level`.
     pub fn require_level(&mut self, level: Level, ours: Levels) -> Vec<LostLink> {
-        if let Some(compressor) = &self.compressor {
-            compressor.workers().set_level(level);
-        }
         visit(&mut self.entries, &mut self.counters, |link, _| match link.control().levels {
             theirs if theirs.contains(level) => Ok(()),
             theirs => Err(explain_levels(ours, theirs, level)),

@@ -152,20 +152,13 @@ pub struct Outbox {
     limits: OutboxLimits,
     /// The table of the frame that is being queued; kept for the next.
     table: Vec<u8>,
-    /// How frames with entries are marked.
-    entries_purpose: Purpose,
     pushed_frames: u64,
 }
 
 impl Outbox {
     /// Empty.
     pub fn new(limits: OutboxLimits) -> Self {
-        Self { urgent: Lane::default(), bulk: Lane::default(), inside: None, limits, table: Vec::new(), entries_purpose: Purpose::Message, pushed_frames: 0 }
-    }
-
-    /// The peer supports bulk connections, and so the flags that came with them.
-    pub fn enable_link_frames(&mut self) {
-        self.entries_purpose = Purpose::Retained;
+        Self { urgent: Lane::default(), bulk: Lane::default(), inside: None, limits, table: Vec::new(), pushed_frames: 0 }
     }
 
     /// Queues `frame`; false when its lane is at the bound. A lane that is empty takes any frame, so
@@ -192,14 +185,14 @@ impl Outbox {
             Header::of_body(frame.len, None)
         };
         if frame.lane == FrameLane::Entries {
-            header.purpose = self.entries_purpose;
+            header.purpose = Purpose::Retained;
         }
         let lane = if frame.lane == FrameLane::Control { &mut self.urgent } else { &mut self.bulk };
         lane.push(header, &self.table, &frame.parts);
         self.pushed_frames += 1;
     }
 
-    /// The frames queued so far, without keep-alives and link messages.
+    /// The frames queued so far, without link messages.
     pub fn pushed_frames(&self) -> u64 {
         self.pushed_frames
     }
@@ -221,11 +214,6 @@ impl Outbox {
             self.urgent.push(header, &[], &[Bytes::from(body).into()]);
         }
         has_space
-    }
-
-    /// Queues a keep-alive.
-    pub fn push_keep_alive(&mut self) {
-        self.urgent.push(Header::of_keep_alive(), &[], &[]);
     }
 
     /// Nothing waits.

@@ -1,14 +1,13 @@
 //! The short text that a process publishes, such as its address for clients.
 //!
-//! A received text belongs to its link and ends with it, so none outlives its process. A text is sent
-//! only if the peer's greeting offers to read it, because earlier releases would end the link.
+//! A received text belongs to its link and ends with it, so none outlives its process.
 //!
 //! # Design
 //!
-//! A published text is a property of a link, and `Replica` never sees it. A bit in the handshake
-//! offers to read one. It is sent on each new link and after a change, and is forgotten when the
-//! link ends, so it needs no version, expiry or level. The replicas of Mako's `dbtest` agree on the
-//! end of a run in this way, because a restart would replay a marker in the log.
+//! A published text is a property of a link, and `Replica` never sees it. It is sent on each new link
+//! and after a change, and is forgotten when the link ends, so it needs no version or expiry. The
+//! replicas of Mako's `dbtest` agree on the end of a run in this way, because a restart would replay
+//! a marker in the log.
 
 use std::sync::Arc;
 

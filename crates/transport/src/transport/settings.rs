@@ -86,7 +86,7 @@ pub struct TransportLimits {
     pub close_ms: u64,
     /// Whether the bodies of sent frames carry an XXH3. A receiver checks every one that is there.
     pub checksum: bool,
-    /// Bulk connections to one peer. With 0, every link is a single connection, as in earlier releases.
+    /// Bulk connections to one peer.
     pub bulk_connections_max: usize,
     /// Bulk connections are used on a local network too.
     pub always_stripes: bool,

@@ -32,8 +32,8 @@ pub struct Chunks {
 }
 
 impl Chunks {
-    pub fn set_compressor(&mut self, compressor: Option<Compressor>) {
-        self.compressor = compressor;
+    pub fn new(compressor: Option<Compressor>) -> Self {
+        Self { compressor, ..Self::default() }
     }
 
     /// Whether the next chunks, of this size, should be compressed.

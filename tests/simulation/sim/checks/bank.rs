@@ -1,6 +1,6 @@
 //! What must hold for a process whose host is a bank, after each of its turns.
 
-use mako_raft::ids::{Level, ProcessId};
+use mako_raft::ids::ProcessId;
 use mako_raft::types::snapshot::DatabaseState;
 
 use super::exemptions::Exemption;
@@ -117,14 +117,9 @@ fn note_agreement(world: &mut World, id: LifeId) {
 }
 
 pub(super) fn check_difference_is_reported(world: &mut World, shard: usize) -> Checked {
-    // Below that level a log start has no findings, so they are lost with the last replica that has them.
-    let is_forgotten = world.cx.shards[shard].level < Level::ORIGINS
-        && !world.cx.plan.is_durable()
-        && !world.incarnations(shard).any(|it| it.is_alive() && it.seen.has_recorded_difference);
     let known = &world.cx.shards[shard];
-    let is_unknowable = known.has_confirmed_error || known.has_seen_difference && is_forgotten;
-    world.cx.exempt_if(is_unknowable && known.has_wrong_replay, Exemption::UnknowableDifference);
-    world.cx.shards[shard].has_seen_difference &= !is_forgotten;
+    let is_unknowable = known.has_confirmed_error && known.has_wrong_replay;
+    world.cx.exempt_if(is_unknowable, Exemption::UnknowableDifference);
     let is_known = world.cx.shards[shard].knows_error() && world.cx.shards[shard].is_tolerated;
     let is_hidden = is_known && world.running(shard).any(is_wrong) && status::is_zero(world, shard);
     ensure(!is_hidden, WRONG_IS_REPORTED, || "the status is 0".into())

@@ -8,7 +8,6 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use mako_raft::ids::Level;
 use mako_raft::storage::memory::cost;
 use mako_raft::types::snapshot::{Activity, DatabaseState};
 use raft::eraftpb::Entry;
@@ -105,11 +104,7 @@ fn choose(world: &mut World) -> Option<Core> {
         if world.cx.random.chance(600) {
             voters.sort_by_key(|&it| attracts_leadership(world, it));
         }
-        // An upgrade needs every member until the level allows the host to execute.
-        let can_execute = |it: &&Process| {
-            !world.cx.plan.has(Feature::Watermark) || it.status.level >= Some(Level::WATERMARK)
-        };
-        let leader = world.leader(shard).filter(|it| it.votes()).filter(can_execute)?;
+        let leader = world.leader(shard).filter(|it| it.votes())?;
         // A voter that is still joining may be promoted just as its fault begins.
         let all = &leader.status.voter_members;
         let needed = all.len().max(voters.len()) / 2 + 1;
@@ -138,30 +133,21 @@ fn attracts_leadership(world: &World, machine: MachineId) -> bool {
 }
 
 /// Whether a fault may stay beside this core.
-fn may_stay(world: &World, core: &[MachineId], scope: &Scope) -> bool {
-    let is_current =
-        || !world.cx.exempt_if(world.has_earlier_release(), Exemption::SparedEarlierRelease);
+fn may_stay(core: &[MachineId], scope: &Scope) -> bool {
     match *scope {
         Scope::Shard => false,
-        Scope::Drain(machine) => {
-            !core.contains(&machine) || world.cx.plan.has(Feature::Snapshots) || is_current()
-        }
+        Scope::Drain(_) => true,
         Scope::Process(machine) | Scope::Inside(machine) | Scope::Line(machine) => {
             !core.contains(&machine)
         }
-        Scope::Paths(ref paths) => paths.iter().all(|&(a, b)| {
-            let is_between_shards = world.machines[a].shard != world.machines[b].shard;
-            !(core.contains(&a) && core.contains(&b)) && (!is_between_shards || is_current())
-        }),
+        Scope::Paths(ref paths) => !paths.iter().any(|(a, b)| core.contains(a) && core.contains(b)),
     }
 }
 
 /// Returns whether some fault comes and goes.
 fn infect(world: &mut World, core: &Core, is_on: &Rc<Cell<bool>>) -> Result<bool, Violation> {
     let mut is_intermittent = false;
-    let keep = |world: &mut World, core: &Core| {
-        world.keep_faults(|world, scope| may_stay(world, core, scope))
-    };
+    let keep = |world: &mut World, core: &Core| world.keep_faults(|_, scope| may_stay(core, scope));
     keep(world, core);
     if world.cx.plan.faults.has(Fault::Drain) {
         let machine = world.cx.random.pick(core);
@@ -179,7 +165,7 @@ fn infect(world: &mut World, core: &Core, is_on: &Rc<Cell<bool>>) -> Result<bool
         world.every(period_us, move |world| {
             if is_on.get() && !world.repairs.values().any(|it| it.scope.is_on(machine)) {
                 world.verify(|world| faults::strike(world, fault, machine).map(drop));
-                world.repair_where(|world, scope| !may_stay(world, &core, scope));
+                world.repair_where(|_, scope| !may_stay(&core, scope));
             }
             is_on.get()
         });
@@ -308,18 +294,14 @@ fn has_lost_database(world: &World, core: &[MachineId], shard: usize) -> bool {
 }
 
 /// A host that saves only committed state counts as clean after it has lost logs, but it would execute
-/// on top of them. A leader whose callback hangs therefore does not give way to it. Nor does an earlier
-/// release give way to a replica that it has no link to, because it gets no reports of links.
+/// on top of them. A leader whose callback hangs therefore does not give way to it.
 fn has_only_right_database_hung(world: &World, core: &[MachineId], shard: usize) -> bool {
     let is_hung = |it: &Process| !core.contains(&it.machine) && it.applier.is_blocked();
     let mut clean =
         world.running(shard).filter(|it| core.contains(&it.machine) && is_clean(world, it.machine));
-    let Some(leader) = world.leader(shard).filter(|it| is_hung(it)) else { return false };
-    let is_hidden = |it: &Process| {
-        !leader.software.has_observations()
-            && world.network.free_since(leader.machine, it.machine).is_none()
-    };
-    clean.clone().next().is_some() && clean.all(|it| it.status.lost_accepted || is_hidden(it))
+    world.leader(shard).is_some_and(is_hung)
+        && clean.clone().next().is_some()
+        && clean.all(|it| it.status.lost_accepted)
 }
 
 fn check_memory(world: &World, core: &[MachineId]) -> Checked {
@@ -332,20 +314,10 @@ fn check_memory(world: &World, core: &[MachineId]) -> Checked {
         it.status.log_bytes
             > 2 * (plan.limits.log_memory_bytes + in_flight) + it.seen.largest_append_bytes
     };
-    // A follower at level 0 may drop nothing, and an earlier release cannot tell it when to refuse.
-    let is_bounded = |it: &&Process| {
-        let is_older = |other: &Process| !other.software.has_observations();
-        let has_disk = |other: &Process| world.machines[other.machine].has_disk;
-        let mut leaders = world.running(it.shard).filter(|it| it.account().announcements > 0);
-        has_disk(it)
-            || it.status.level >= Some(Level::LOG_STARTS)
-            || !leaders.any(|leader| has_disk(leader) && (is_older(leader) || is_older(it)))
-    };
     let full = core
         .iter()
         .filter_map(|&it| world.process(it))
-        .filter(is_full)
-        .find(|it| !world.cx.exempt_if(!is_bounded(it), Exemption::MemoryAtLevel0))
+        .find(is_full)
         .map(|it| (it.machine, it.status.log_bytes));
     ensure(full.is_none(), MEMORY_IS_BOUNDED, || format!("{full:?}"))
 }
@@ -364,16 +336,9 @@ fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
         let joining = start.joining.iter().map(|&id| &world.lives[id]);
         let started = joining.chain(&world.lives[start.lives..]).filter(|it| it.machine == machine);
         let empty_starts = started.filter(|it| it.seen.is_empty).count() as u64;
-        // Without credit, a full follower keeps only one message of each window, and the rest is sent again.
-        let mut members = world.members(world.machines[machine].shard).into_iter();
-        let has_credit =
-            members.all(|it| world.machines[it].software.max_level >= Level::SNAPSHOTS);
-        let kept = plan.limits.message_bytes.min(plan.limits.log_memory_bytes as u64);
-        let excess = plan.limits.window_min_bytes as u64 / kept;
-        let copies = if has_credit { 3 } else { 3 + excess };
         // A full disk keeps one segment of a message. Only in the simulator can a message be longer.
         let segments = start.small_disks[machine].map_or(1, |it| plan.limits.message_bytes / it);
-        let copies = copies + segments.saturating_sub(1);
+        let copies = 3 + segments.saturating_sub(1);
         let rebuilds = empty_starts.max(loaded[machine] - start.loads[machine]);
         copies * usual + WINDOW_SECONDS as u64 * repeated + rebuilds * history
     };
@@ -387,19 +352,6 @@ fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
 fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
     let plan = &world.cx.plan;
     if !plan.is_durable() || !plan.has(Feature::Snapshots) || !plan.has(Feature::SmallLog) {
-        return Ok(());
-    }
-    // The leader must assume that a member runs the first release until it has seen otherwise.
-    let is_held_at_level_0 = |shard| {
-        let is_lost = |id| world.awake(id).is_none();
-        world.leader(shard).filter(|it| it.status.level == Some(Level(0))).is_some_and(|leader| {
-            let mut members = leader.status.voters.iter().chain(&leader.status.learners);
-            members.any(|it| *it != leader.me && !leader.seen.peers.contains_key(it))
-                || plan.has(Feature::FirstRelease) && world.members(shard).into_iter().any(is_lost)
-        })
-    };
-    if world.shards().any(is_held_at_level_0) {
-        world.cx.exempt(Exemption::CompactionAtLevel0);
         return Ok(());
     }
     let is_saving =

@@ -17,7 +17,7 @@ use super::{durability, ensure, snapshots, Checked};
 use crate::sim::host::ledger::Ledger;
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
-use crate::sim::world::{LifeId, Software, World};
+use crate::sim::world::{LifeId, World};
 
 /// A leader that has run for this long has heard of everything that happened before.
 pub(super) const TOLD_US: u64 = 3_000_000;
@@ -412,11 +412,8 @@ fn check_survives(world: &World, leader: &Process, survives: Survives, commit: u
         "the log survives as many failures as its leader says",
         text,
     )?;
-    // A report to the first release cannot say that its sender has no database.
     ensure(
-        leader.software == Software::FIRST
-            || survives.databases == 0
-            || databases > survives.databases,
+        survives.databases == 0 || databases > survives.databases,
         "a database survives as many failures as the leader says",
         text,
     )

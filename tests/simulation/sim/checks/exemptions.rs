@@ -42,7 +42,7 @@ table! {
             "a majority returned from old copies, so the loss only has to be reported",
         ),
         StuckUpgrade "stuck-upgrade" => no_audit(
-            &[("first-release few-voters", 100), ("first-release", 40)],
+            &[("old-hosts few-voters", 100)],
             "a shard in memory can neither spare a process for its upgrade nor be backed up",
         ),
         StuckMove "stuck-move" => no_audit(
@@ -73,7 +73,7 @@ table! {
             "no lineage has to serve again, because the losses may include the last database",
         ),
         UpgradeByRestore "upgrade-by-restore" => partial(
-            &[("few-voters", 40), ("first-release", 20)],
+            &[("few-voters", 40)],
             "the audit covers only what a backup held, because the shard could spare no process for \
              a rolling upgrade",
         ),
@@ -100,10 +100,6 @@ table! {
         LostCalls "lost-calls" => partial(
             &[("cluster", 20)],
             "the status may return to 0 a minute late, because calls between shards were really lost",
-        ),
-        ClosedFirstRelease "closed-first-release" => partial(
-            &[("first-release", 10)],
-            "a process need not join, because the first release admits none after a compaction",
         ),
         OutrunSurvivor "outrun-survivor" => partial(
             &[("force", 3)],
@@ -138,19 +134,7 @@ table! {
         HungLeader "hung-leader" => partial(
             &[("lasting-faults", 2)],
             "the core need not serve, because the leader's callbacks hang, and the core's hosts have \
-             lost logs or have no link to a leader of an earlier release",
-        ),
-        MemoryAtLevel0 "memory-at-level-0" => partial(
-            &[("lasting-faults mixed-disks", 20)],
-            "a follower's memory is not bounded, because an earlier release cannot limit it at level 0",
-        ),
-        CompactionAtLevel0 "compaction-at-level-0" => partial(
-            &[("lasting-faults disks", 20)],
-            "the core need not compact, because a lost member may run the first release",
-        ),
-        SparedEarlierRelease "spared-earlier-release" => partial(
-            &[("earlier-releases", 40), ("first-release", 40)],
-            "a broken link or a drain was ended, or a rollback omitted, because it needs level 10",
+             lost logs",
         ),
 
         // The promise of exit status 0.
@@ -171,10 +155,6 @@ table! {
             &[("take-away few-voters", 10)],
             "the shard may serve late, because the status does not judge the backlog of two voters",
         ),
-        HiddenBacklog "hidden-backlog" => partial(
-            &[("take-away earlier-releases", 10)],
-            "the failover may wait for a slow replay, because held logs are not reported below level 10",
-        ),
         AwaitedMember "awaited-member" => partial(
             &[("take-away", 3)],
             "the shard may serve late, because a full Raft log in memory is kept for a silent member",
@@ -192,16 +172,12 @@ table! {
         // The checks that run throughout.
 
         LostMajority "lost-majority" => partial(
-            &[("force", 100), ("restore", 100), ("import", 100), ("lose-shard", 100), ("few-voters", 40), ("first-release", 20)],
+            &[("force", 100), ("restore", 100), ("import", 100), ("lose-shard", 100), ("few-voters", 40)],
             "the number of copies is not checked after the operator has given up a majority",
         ),
         ForgottenEntries "forgotten-entries" => partial(
             &[("old-copy", 100), ("power-cut", 100)],
             "a leader's failure tolerance is not checked after a member has lost acknowledged entries",
-        ),
-        UnmarkedSnapshot "unmarked-snapshot" => partial(
-            &[("earlier-releases", 20), ("first-release", 20)],
-            "clean databases may differ, because an earlier release cannot mark a speculative snapshot",
         ),
         PartialTransfers "partial-transfers" => partial(
             &[("lose-shard", 100), ("cluster", 5)],
@@ -213,8 +189,7 @@ table! {
         ),
         UnknowableDifference "unknowable-difference" => partial(
             &[("wrong-replay", 20)],
-            "a wrong database need not be reported, because all voters share the error, or the \
-             finding was lost below level 8",
+            "a wrong database need not be reported, because all voters share the error",
         ),
     }
 }

@@ -1,13 +1,11 @@
 //! The formats that the hosts declare, and the check of what they may write.
 
-use mako_raft::ids::Level;
-
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::plan::{Feature, Plan};
 use crate::sim::process::Process;
 use crate::sim::world::files::machines_in;
-use crate::sim::world::{LifeId, Software, World};
+use crate::sim::world::{LifeId, World};
 
 pub const ARE_AGREED: &str = "the hosts may write the lowest format among the members";
 
@@ -18,12 +16,8 @@ pub fn declared(has_watermark: bool, plan: &Plan) -> u32 {
 
 /// The operator only ever upgrades, so no member has had a newer format than it has now.
 fn lowest(world: &World, shard: usize) -> u32 {
-    let reported = |it: Software| match it.max_level >= Level::HOST_FORMATS {
-        true => declared(!it.is_old_host, &world.cx.plan),
-        false => 0,
-    };
     machines_in(&world.cx.shards[shard].table)
-        .map(|it| reported(world.machines[it].software))
+        .map(|it| declared(!world.machines[it].software.is_old_host, &world.cx.plan))
         .min()
         .unwrap_or(0)
 }
@@ -34,23 +28,12 @@ fn writable(life: &Process) -> u32 {
 
 pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
     let life = &world.lives[id];
-    let (writable, lowest, level) = (writable(life), lowest(world, life.shard), life.status.level);
-    let is_left_behind = if level >= Some(Level::HOST_FORMATS) {
-        // A later level is raised for other reasons, even if no host declares a format.
-        let is_for_formats = level == Some(Level::HOST_FORMATS);
-        writable > lowest || lowest == 0 && (is_for_formats || world.cx.plan.has(Feature::Formats))
-    } else {
-        writable > 0
-    };
+    let (writable, lowest) = (writable(life), lowest(world, life.shard));
     world.cx.count_if(writable > 0, Count::HostFormat);
-    world.cx.count_if(
-        writable == 0 && life.status.host_format.is_some() && lowest == 0,
-        Count::HostFormatHeldBack,
-    );
     ensure(
-        !is_left_behind || !world.shard_of(life).is_tolerated,
-        "no member is left behind by a format or its level",
-        || format!("p{} has format {writable} at {level:?}", life.machine),
+        writable <= lowest || !world.shard_of(life).is_tolerated,
+        "no member is left behind by a format",
+        || format!("p{} has format {writable}", life.machine),
     )
 }
 

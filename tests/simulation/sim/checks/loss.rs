@@ -25,13 +25,9 @@ pub(super) fn check(world: &mut World, shard: usize) -> Checked {
     let mut witness = None;
     for id in world.members(shard).into_iter().filter(|&it| it != at) {
         let (own, leaders) = (world.machines[id].disk(), world.machines[at].disk());
-        // An earlier release compares only indexes and terms.
-        let is_visible = |&index: &u64| {
-            !world.has_earlier_release() || own.written_term(index) != leaders.written_term(index)
-        };
         // A deposed leader that has not noticed yet appends entries which will never commit.
         let is_superseded = |&index: &u64| index > commit && own.written_term(index) > Some(term);
-        let entry = own.contradicts(leaders).filter(|it| is_visible(it) && !is_superseded(it));
+        let entry = own.contradicts(leaders).filter(|it| !is_superseded(it));
         let found = entry.and_then(|index| Some((index, leaders.digest_at(index)?)));
         let remains = |&(index, digest): &(u64, u64)| {
             let mut members = world.members(shard).into_iter();

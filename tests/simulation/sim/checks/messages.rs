@@ -1,11 +1,10 @@
 //! The messages that a replica sends and receives.
 
 use bytes::Bytes;
-use mako_raft::ids::{Level, Levels, ProcessId};
+use mako_raft::ids::ProcessId;
 use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::wire;
 use mako_raft::storage::memory::cost;
-use mako_raft::types::snapshot::SnapshotMessage;
 use raft::eraftpb::{Message, MessageType};
 
 use super::{ensure, Checked};
@@ -86,14 +85,7 @@ pub fn check(
         world.cx.shards[life.shard].log.sent(*lineage, message)?;
         check_raft_message(life, receiver, message)?;
     }
-    let Some(receiver) = receiver.filter(|it| it.software.max_level < Levels::OURS.max) else {
-        return Ok(());
-    };
-    ensure(
-        is_understood(message, receiver.software.levels()),
-        "an earlier version gets what it knows",
-        || format!("p{}: {message:?}", receiver.machine),
-    )
+    Ok(())
 }
 
 fn note_departure(life: &mut Process, message: &PeerMessage, now_us: u64) {
@@ -128,32 +120,6 @@ fn check_raft_message(life: &Process, receiver: Option<&Process>, message: &Mess
         "a witness that leads throws no database away",
         || format!("p{}, a witness, to p{}", life.machine, receiver.machine),
     )
-}
-
-/// An earlier release closes the connection to a peer that sends what it does not know.
-fn is_understood(message: &PeerMessage, levels: Levels) -> bool {
-    let is_above_level_0 = match message {
-        PeerMessage::AskFitness(_) | PeerMessage::Fitness(_) | PeerMessage::State(..) => true,
-        PeerMessage::Standing(standing) => standing.is_witness,
-        PeerMessage::Report(report) => report.is_witness || report.start.0 > 0,
-        PeerMessage::Raft(_, message) => message.get_msg_type() == MessageType::MsgSnapshot,
-        _ => false,
-    };
-    let needed = match message {
-        PeerMessage::Standing(standing) if standing.details.is_some() => Level::EPOCHS,
-        PeerMessage::Report(report) if report.health.is_some() => Level::EPOCHS,
-        PeerMessage::Report(report) if report.credit.is_some() => Level::SNAPSHOTS,
-        PeerMessage::Snapshot(_, message) => match **message {
-            SnapshotMessage::Advert(it) if it != it.below_level_11() => Level::LIGHT_CHECKPOINTS,
-            SnapshotMessage::Advert(it) if it.candidate.is_some() || it.is_snapshot_speculative => {
-                Level::EPOCHS
-            }
-            _ => Level::SNAPSHOTS,
-        },
-        PeerMessage::Entries(..) => Level::SNAPSHOTS,
-        _ => Level(is_above_level_0.into()),
-    };
-    needed <= levels.max
 }
 
 fn check_is_on_disk(disk: &mut Disk, message: &PeerMessage) -> Checked {

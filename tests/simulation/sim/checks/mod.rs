@@ -98,7 +98,6 @@ pub struct Seen {
 
     pub found_snapshot_ahead: bool,
     pub has_skipped_replay: bool,
-    pub has_recorded_difference: bool,
     pub equal_checks: u64,
 
     /// The software of each peer, as of its last connection.

@@ -245,7 +245,7 @@ fn reach(world: &mut World, id: LifeId, milestone: Milestone) -> Checked {
         // A rebuild would otherwise hide a difference that an unattended check has found.
         Milestone::DigestsDiffer => ensure(shard.may_differ(), DATABASES_ARE_EQUAL, text)?,
         Milestone::DifferenceRecorded => {
-            (shard.has_seen_difference, life.seen.has_recorded_difference) = (true, true);
+            shard.has_seen_difference = true;
         }
         Milestone::TimestampDidNotRise => {
             Violation::new("a host is started above all timestamps", text())?

@@ -45,10 +45,7 @@ pub fn check(world: &mut World) -> Checked {
         let target = world.any_member(shard);
         faults::strike_for_good(world, target)?;
     }
-    world.keep_faults(|world, scope| {
-        let is_unreported = matches!(scope, Scope::Paths(_)) && world.has_earlier_release();
-        !world.cx.exempt_if(is_unreported, Exemption::SparedEarlierRelease)
-    });
+    world.keep_faults(|_, _| true);
     world.run_ms(DETECTION_MS)?;
     let shard = world.cx.random.below(world.cx.shards.len());
     let any = world.any_member(shard);
@@ -126,14 +123,6 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
             world.cx.exempt(Exemption::SlowSecondVoter);
             return Ok(());
         }
-        Err(it) if it.check == FAILS_OVER && has_hidden_its_backlog(world, shard) => {
-            world.cx.exempt(Exemption::HiddenBacklog);
-            // The slow replay is the only excuse, so the shard must serve as soon as that ends.
-            for id in world.members(shard) {
-                world.machines[id].defects.replay_us = None;
-            }
-            await_failover(world)?;
-        }
         Err(it) if it.check == FAILS_OVER && has_waited.get() => {
             world.cx.exempt(Exemption::AwaitedMember);
             world.run_ms(world.cx.plan.timing.slow_member_ms.saturating_sub(MARGIN_MS))?;
@@ -195,15 +184,6 @@ fn is_paced_by_second_voter(world: &World, shard: usize) -> bool {
     voters.len() == 2 && voters.iter().any(is_behind)
 }
 
-/// Below level 10, a follower reports the logs that have waited for the watermark as delivered. The
-/// former leader therefore could not know how much its slow successor still had to replay.
-fn has_hidden_its_backlog(world: &World, shard: usize) -> bool {
-    let is_slow = |it: &Process| world.machines[it.machine].defects.replay_us.is_some();
-    world.cx.plan.has(Feature::Watermark)
-        && world.members(shard).iter().any(|&it| !world.machines[it].software.has_observations())
-        && world.leader(shard).is_some_and(is_slow)
-}
-
 /// Whether a path between two remaining voters of a shard has only just turned out to lose large
 /// frames, after its sender's time in `known_us`. The loss may move the leaders of other shards too.
 fn is_unforeseen(world: &World, victim: MachineId, known_us: &[u64]) -> bool {
@@ -220,11 +200,9 @@ fn is_unforeseen(world: &World, victim: MachineId, known_us: &[u64]) -> bool {
 fn can_be_rebuilt(world: &World, shard: usize) -> bool {
     let plan = &world.cx.plan;
     let members = world.members(shard).into_iter().map(|it| &world.machines[it]);
-    let has_sources = members.clone().all(|it| it.software.knows_inquiries())
-        && members
-            .filter(|it| it.defects.saves_fail || it.defects.saves_hang || it.defects.is_disk_hung)
-            .count()
-            == 0;
+    let has_sources = members
+        .map(|it| &it.defects)
+        .all(|it| !it.saves_fail && !it.saves_hang && !it.is_disk_hung);
     let saves = plan.has(Feature::Snapshots)
         && plan.features.has_any(&[Feature::Watermark, Feature::Pause]);
     !plan.may_compact() || saves && has_sources

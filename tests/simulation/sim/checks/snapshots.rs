@@ -14,7 +14,6 @@ use mako_raft::types::snapshot::{
 
 use super::completeness::adoption_ahead;
 use super::excuses::Exposure;
-use super::exemptions::Exemption;
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::faults::growth::without_ballast;
@@ -30,9 +29,6 @@ pub struct CleanDatabases {
     /// By lineage, entry and any later adoption that they descend from: the first that was clean
     /// there, and its difference from a replay.
     seen: BTreeMap<(u64, u64, Option<LogIndex>), (MachineId, Effect)>,
-    /// A speculative database was saved below the level that can mark it. Databases that load that
-    /// snapshot cannot know of its difference, and the save has warned of this.
-    pub has_unmarked_snapshot: bool,
 }
 
 /// What one process has done with snapshots.
@@ -100,10 +96,8 @@ pub(super) fn check_database(world: &mut World, id: LifeId) -> Checked {
     })?;
     // Each equals a replay apart from what was excused, so that has to be the same.
     let adoption = adoption_ahead(world, life);
-    let is_unmarked = world.shard_of(life).clean.has_unmarked_snapshot;
-    world.cx.exempt_if(is_unmarked, Exemption::UnmarkedSnapshot);
     let shard = &mut world.cx.shards[life.shard];
-    let is_compared = shard.log.must_agree() && !is_unmarked;
+    let is_compared = shard.log.must_agree();
     let Some(lineage) = life.lineage.filter(|_| is_compared) else { return Ok(()) };
     let tables = (0..world.cx.plan.partitions).map(|partition| ledger.delivered_table(partition));
     let (own, entry) =
@@ -121,15 +115,13 @@ pub(super) fn note_excuses(world: &mut World, id: LifeId, events: &[Event]) {
     let has_warning = || events.iter().any(|it| matches!(it, Event::Notice(Severity::Warning, _)));
     let warns = |milestone| has_warning() && events.contains(&Event::Milestone(milestone));
     for event in events {
-        let Event::Snapshot(SnapshotTask::Save(job, draft)) = event else { continue };
+        let Event::Snapshot(SnapshotTask::Save(job, _)) = event else { continue };
         let is_undeclared =
             life.host.ledger().is_some_and(|it| it.on_step_down() == OnStepDown::Unknown);
         if warns(Milestone::AdoptionSave) && life.snapshots.may_adopt(&life.status) {
             life.snapshots.adoption = Some(*job);
         } else if warns(Milestone::LastResortSave) && is_undeclared {
             life.snapshots.last_resort = Some(*job);
-            cx.shards[life.shard].clean.has_unmarked_snapshot |=
-                draft.start.provenance == Provenance::Clean;
             cx.count(Count::LastResort);
         }
     }

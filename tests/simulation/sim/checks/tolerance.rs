@@ -3,7 +3,7 @@
 //! A shard keeps its promises while a majority of its voters keep their memory, and one database
 //! can become complete. Faults stay within that, unless the run is reckless.
 
-use mako_raft::ids::{Level, MemberId};
+use mako_raft::ids::MemberId;
 use mako_raft::replica::output::{Role, Status};
 use mako_raft::types::assessment::Shortfall;
 use mako_raft::types::lineage::introduction::BootstrapMode;
@@ -15,7 +15,7 @@ use super::durability::disk_rebuilds_through;
 use super::excuses::promise_of;
 use crate::sim::process::Process;
 use crate::sim::world::files::voters_in;
-use crate::sim::world::{LifeId, MachineId, Software, World};
+use crate::sim::world::{LifeId, MachineId, World};
 
 /// Whether the process may crash, which loses its memory unless all Raft logs are on disk.
 pub fn may_crash(world: &World, id: LifeId) -> bool {
@@ -127,15 +127,7 @@ fn keeps_its_vote(
     let view = life.replica.status();
     let family =
         world.incarnations(life.shard).filter(|it| it.lineage == leader.lineage && !is_durable);
-    // Without log starts, an acknowledgement that is still on its way may let the leader compact
-    // past a member that it does not reach. So may a loss that it has not noticed yet.
-    let mut voters = status.assessment.iter().flat_map(|it| &it.voters);
-    let may_be_outrun = !is_durable
-        && world.cx.plan.may_compact()
-        && status.level < Some(Level::LOG_STARTS)
-        && voters.any(|it| it.process == life.me && it.shortfall == Some(Shortfall::NotConnected));
     life.id != lost.id
-        && !may_be_outrun
         && (is_written(life.machine) || !world.machines[life.machine].has_disk)
         && (is_durable || !life.is_leaving() && !life.applier.has_met_cut())
         && world.shard_of(lost).members.contains(&life.machine)
@@ -216,14 +208,10 @@ fn reloads_with_entries_of_others(world: &World, life: &Process) -> bool {
         && stored.any(|it| it.index.0 + 1 < life.status.first_in_memory.0)
 }
 
-/// Nobody gets a log start beside the first release, and an old host will stop at a cut. The shard
-/// must then be able to do without that process too.
+/// An old host will stop at a cut. The shard must then be able to do without that process too.
 fn awaits_upgrade(world: &World, lost: &Process) -> bool {
     let plan = &world.cx.plan;
-    let is_old = |it: &Process| match it.software {
-        Software::FIRST => plan.may_compact(),
-        software => software.is_old_host && !lost.software.is_old_host,
-    };
+    let is_old = |it: &Process| it.software.is_old_host && !lost.software.is_old_host;
     // No upgrade can count on a machine that has been replaced.
     !plan.is_durable()
         && world.shard_of(lost).members.contains(&lost.machine)

@@ -149,8 +149,7 @@ pub fn adopt_alone(world: &mut World, _: MachineId) -> Struck {
     let is_ready = |world: &mut World| {
         let is_compacted =
             world.members(SHARD).iter().all(|&it| world.machines[it].disk().compactions() > 0);
-        is_compacted
-            && world.all_running().all(|it| it.software.knows_inquiries() && !it.status.is_witness)
+        is_compacted && world.all_running().all(|it| !it.status.is_witness)
     };
     let has_learner = world.members(SHARD).len() > 3;
     if has_learner || !begin_calmly(world, 3)? || !world.poll(20_000, is_ready)? {

@@ -3,11 +3,9 @@
 use super::processes::{available, crash, restart_later};
 use super::{Fault, Scope, Struck};
 use crate::sim::checks::ensure;
-use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::tolerance::{may_crash, may_lose, others_have_all_of};
 use crate::sim::coverage::Count;
 use crate::sim::operator;
-use crate::sim::plan::Feature;
 use crate::sim::world::disk::{Damage, Disk};
 use crate::sim::world::machine::Defects;
 use crate::sim::world::{MachineId, World, POLL_US};
@@ -126,9 +124,9 @@ fn forget(
     machine: MachineId,
     lose: impl FnOnce(&mut World, MachineId) + 'static,
 ) -> Struck {
-    let (number, plan) = (world.machines[machine].shard, &world.cx.plan);
+    let number = world.machines[machine].shard;
     let shard = &world.cx.shards[number];
-    let is_reckless = !shard.is_tolerated && (!plan.may_compact() || !world.has_earlier_release());
+    let is_reckless = !shard.is_tolerated;
     let is_steady =
         shard.request.is_none() && !shard.is_moving && world.machines.iter().all(|it| !it.is_held);
     if !is_steady || !crash(world, machine)? {
@@ -163,15 +161,7 @@ fn forget(
 pub fn roll_back(world: &mut World) -> Struck {
     let (plan, number) = (world.cx.plan.clone(), world.cx.random.below(world.cx.shards.len()));
     super::stop(world);
-    // In an earlier release, a replica that contradicts its leader goes on.
-    let is_harmless = !plan.may_compact() && !plan.has(Feature::Watermark);
-    if !operator::complete(world)?
-        || plan.shards == 1
-            && !is_harmless
-            && world.cx.exempt_if(world.has_earlier_release(), Exemption::SparedEarlierRelease)
-        || !operator::leave(world)?
-        || !operator::await_service(world)?
-    {
+    if !operator::complete(world)? || !operator::leave(world)? || !operator::await_service(world)? {
         return Ok(false);
     }
     let mut machines = world.members(number);
@@ -193,7 +183,7 @@ pub fn roll_back(world: &mut World) -> Struck {
     world.run_ms(run_ms)?;
     late.iter().for_each(|&it| world.kill(it, "its volume is restored"));
     restore_copies(world, copies);
-    let down_ms = world.cx.random.within(0, 500) + 2_000 * u64::from(world.has_earlier_release());
+    let down_ms = world.cx.random.within(0, 500);
     world.run_ms(down_ms)?;
     machines.iter().for_each(|&it| world.start(it));
     world.run_ms(join_ms)?;

@@ -35,9 +35,6 @@ pub fn without_ballast(part: &[u8]) -> &[u8] {
 pub fn outgrow(world: &mut World, machine: MachineId) -> Struck {
     let shard = world.machines[machine].shard;
     let is_ready = |it: &mut World| operator::is_idle(it) && status::is_zero(it, shard);
-    if world.has_earlier_release() {
-        return Ok(false);
-    }
     world.repair_all();
     world.end_noise();
     if !world.poll(10_000, is_ready)? {

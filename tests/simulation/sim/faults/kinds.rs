@@ -179,7 +179,7 @@ table! {
         /// The adopter may fail, while the last clean replica is away.
         LoneAdoption "lone-adoption" => often(30, courses::adopt_alone)
             .needs(&[Disks, Snapshots, SmallLog])
-            .excludes(&[Watermark, MixedDisks, UndoOnRefusal, SavesAsLeader, FirstRelease, Reckless])
+            .excludes(&[Watermark, MixedDisks, UndoOnRefusal, SavesAsLeader, Reckless])
             .once(),
         /// The database grows to a third of the disks, during slow saves.
         Growth "growth" => often(120, growth::outgrow)

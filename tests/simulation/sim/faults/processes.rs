@@ -75,7 +75,7 @@ pub fn start_twin(world: &mut World, machine: MachineId) -> Struck {
 
 /// The operator stops one of the two, once the shard can do without it. Returns whether one is gone.
 fn end_a_twin(world: &mut World, machine: MachineId) -> bool {
-    // The shard may have raised its level or its format since the upgrade, which forbids a rollback.
+    // The shard may have raised its format since the upgrade, which forbids a rollback.
     let is_upgrade =
         |[older, newer]: [LifeId; 2]| world.lives[older].software != world.lives[newer].software;
     match (world.machines[machine].twin, world.machines[machine].process) {

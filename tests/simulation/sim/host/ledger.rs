@@ -61,8 +61,8 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    pub fn new(may_have_snapshots: bool, run: RunId, cx: &mut Context) -> Self {
-        let has_snapshots = may_have_snapshots && cx.plan.has(Feature::Snapshots);
+    pub fn new(run: RunId, cx: &mut Context) -> Self {
+        let has_snapshots = cx.plan.has(Feature::Snapshots);
         Self {
             has_snapshots,
             has_files: cx.plan.has(Feature::HostFiles),

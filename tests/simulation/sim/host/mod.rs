@@ -105,7 +105,7 @@ impl Host {
     pub fn new(software: Software, run: RunId, cx: &mut Context) -> Self {
         match cx.plan.has(Feature::Watermark) {
             true => Self::Bank(Bank::new(!software.is_old_host, run, &cx.plan).into()),
-            false => Self::Ledger(Ledger::new(software != Software::FIRST, run, cx).into()),
+            false => Self::Ledger(Ledger::new(run, cx).into()),
         }
     }
 

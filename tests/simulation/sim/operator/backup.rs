@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use mako_raft::backup::{self, Item, Position, Reader, Replay, Source};
-use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId};
+use mako_raft::ids::{LogIndex, MemberId, PartitionId, RunId};
 use mako_raft::replica::control::Control;
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::log_start::LogStart;
@@ -312,7 +312,7 @@ pub(super) fn wipe(world: &mut World, number: usize) {
     let shard = &mut world.cx.shards[number];
     shard.history.rendered(&file);
     shard.log.abandon_lineages();
-    (shard.table, shard.level, shard.last_takeover) = (file, Level(0), None);
+    (shard.table, shard.last_takeover) = (file, None);
     (shard.is_recovering, shard.has_lost_majority, shard.has_seen_difference) = (true, true, false);
 }
 

@@ -5,7 +5,7 @@ use mako_raft::backup::imported_log_start;
 use super::backup::{first_disk, install, start_in_turn, wipe};
 use crate::sim::coverage::Count;
 use crate::sim::faults::Struck;
-use crate::sim::world::{MachineId, Software, World};
+use crate::sim::world::{MachineId, World};
 
 pub fn run(world: &mut World, machine: MachineId) -> Struck {
     let (shard, disk) = (world.machines[machine].shard, world.machines[machine].disk());
@@ -15,7 +15,6 @@ pub fn run(world: &mut World, machine: MachineId) -> Struck {
     let is_possible = slots.len() == partitions
         && world.machines[machine].is_voter()
         && world.members(shard).contains(&machine)
-        && world.machines[machine].software != Software::FIRST
         && super::is_idle(world);
     let Some(parent) = disk.lineage().filter(|_| is_possible) else { return Ok(false) };
     world.repair_all();

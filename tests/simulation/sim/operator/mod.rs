@@ -19,7 +19,6 @@ pub mod status;
 
 use std::fmt::Debug;
 
-use mako_raft::ids::Level;
 use mako_raft::replica::output::Role;
 use mako_raft::replica::Replica;
 use mako_raft::types::digest::{CheckProgress, CheckVerdict, Comparison};
@@ -72,9 +71,7 @@ pub fn deploy(world: &mut World) -> Checked {
         let is_whole = world.poll(LIVENESS_MS, |world| {
             world.machines.iter().all(|it| it.process.is_some_and(|it| world.lives[it].has_seat()))
         })?;
-        let is_closed = world.shards().any(|shard| software::admits_nobody(world, shard));
-        let holds = is_whole || world.cx.exempt_if(is_closed, Exemption::ClosedFirstRelease);
-        ensure(holds, "a new shard has all its members", || world.summary())?;
+        ensure(is_whole, "a new shard has all its members", || world.summary())?;
     }
     Ok(())
 }
@@ -182,8 +179,7 @@ fn has_long_had_no_executor(world: &mut World, shard: usize) -> bool {
 
 /// A restart could leave its replica without a database, because no snapshot source remains.
 fn advises_adoption(world: &World, shard: usize) -> bool {
-    let can_adopt =
-        |it: &Process| it.host.saving_ledger().is_some() && it.software.max_level >= Level::EPOCHS;
+    let can_adopt = |it: &Process| it.host.saving_ledger().is_some();
     world.running(shard).all(can_adopt)
         && world.leader(shard).is_some_and(|it| it.status.snapshot.sources == 0)
 }
@@ -354,11 +350,9 @@ pub fn seek_leadership(world: &mut World, machine: MachineId) -> Struck {
     Ok(command(world, machine, "Seek", Replica::seek_leadership))
 }
 
-/// `mako-raft drain`, which the operator later cancels. Unless an earlier release is present, the
-/// operator relies on the leader's grant alone.
+/// `mako-raft drain`, which the operator later cancels. The operator relies on the leader's grant alone.
 pub fn drain(world: &mut World, machine: MachineId) -> Struck {
-    let is_safe = |_: &_| !world.has_earlier_release() || status::allows_stop(world, machine);
-    let Some(id) = world.awake(machine).filter(is_safe).map(|it| it.id) else { return Ok(false) };
+    let Some(id) = world.awake(machine).map(|it| it.id) else { return Ok(false) };
     let is_granted = |world: &mut World| {
         world.machines[machine].process == Some(id)
             && world.ask(machine, Replica::request_drain) == Some(Verdict::Done)
@@ -398,7 +392,7 @@ pub fn force(world: &mut World, machine: MachineId) -> bool {
 
 /// `mako-raft init`. Returns whether the command has ended.
 pub fn initialize(world: &mut World, machine: MachineId) -> bool {
-    if !world.awake(machine).is_some_and(|it| it.software.knows_inquiries()) {
+    if world.awake(machine).is_none() {
         return false;
     }
     let (shard, now) = (world.machines[machine].shard, world.now());

@@ -14,7 +14,7 @@ use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::files::{lists, machines_in, render};
 use crate::sim::world::network::Loss;
-use crate::sim::world::{MachineId, Software, World, POLL_US};
+use crate::sim::world::{MachineId, World, POLL_US};
 
 /// A cluster does not move by files.
 const SHARD: usize = 0;
@@ -86,7 +86,6 @@ impl Move {
             None => self.start_new(world),
         }
         self.stop_going(world);
-        self.upgrade_stopped(world);
         let is_moving = !self.left.is_empty() || !self.new.is_empty() || !self.going.is_empty();
         world.cx.shards[SHARD].is_moving = is_moving;
         is_moving
@@ -95,9 +94,6 @@ impl Move {
     fn give_file(&self, world: &mut World, id: MachineId) {
         let machine = &mut world.machines[id];
         (machine.file, machine.former) = (Some(self.file.clone()), Some(self.former.clone()));
-        // The first release does not know `raft.moved_from`.
-        machine.software.max_level =
-            machine.software.max_level.max(mako_raft::ids::Level::HOST_STATE);
     }
 
     fn start_soon(world: &mut World, machine: MachineId) {
@@ -119,7 +115,7 @@ impl Move {
         };
         // It returns with the new file, and so cannot bootstrap with those that have the former one.
         let it = &world.machines[machine];
-        let before = (it.file.clone(), it.former.clone(), it.software);
+        let before = (it.file.clone(), it.former.clone());
         self.give_file(world, machine);
         if may_crash(world, id) {
             world.kill(machine, "it gets the new file");
@@ -133,7 +129,7 @@ impl Move {
             }
         } else {
             let it = &mut world.machines[machine];
-            (it.file, it.former, it.software) = before;
+            (it.file, it.former) = before;
         }
     }
 
@@ -143,22 +139,6 @@ impl Move {
             world.cx.shards[SHARD].members.push(machine);
             Self::start_soon(world, machine);
         }
-    }
-
-    /// A member of the first release holds the shard at level 0 even after it has been stopped. The
-    /// leader then asks for its upgrade, because it cannot admit the restarted processes.
-    fn upgrade_stopped(&mut self, world: &mut World) {
-        let is_in_the_way = |&it: &MachineId| {
-            world.process(it).is_none() && world.machines[it].software == Software::FIRST
-        };
-        let machine = self.going.iter().copied().find(is_in_the_way);
-        let Some(machine) = machine.filter(|_| world.is_calm && self.is_rash) else { return };
-        (self.is_rash, world.machines[machine].software) = (false, Software::CURRENT);
-        let members = &mut world.cx.shards[SHARD].members;
-        if !members.contains(&machine) {
-            members.push(machine);
-        }
-        world.start(machine);
     }
 
     fn stop_going(&mut self, world: &mut World) {

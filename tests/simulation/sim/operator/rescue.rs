@@ -88,7 +88,7 @@ fn can_survive(world: &mut World, survivor: MachineId, away: Option<MachineId>) 
     away.into_iter().for_each(|it| world.machines[it].is_held = true);
     let (shard, disk) = (&world.cx.shards[SHARD], world.machines[survivor].disk());
     let is_fit = |it: &Process| {
-        let can_execute = !world.cx.plan.has(Feature::Watermark) || !it.software.blocks_the_bank();
+        let can_execute = !it.software.is_old_host;
         let is_seated = !world.machines[survivor].has_disk || disk.member().is_some();
         it.votes()
             && it.lineage.is_some()
@@ -188,7 +188,6 @@ impl Rescue {
             let pause_us =
                 if self.dies_in_between { world.cx.random.scale(1_000, 500_000) } else { 500_000 };
             world.run_us(pause_us)?;
-            Self::upgrade_refused(world);
             // A leader learns within two election timeouts that its majority is gone.
             let is_majority_known =
                 blank_voters(world, SHARD, None).len() <= world.voters(SHARD).len() / 2;
@@ -204,35 +203,14 @@ impl Rescue {
                 super::force(world, self.survivor);
             }
         }
-        // The first release admits nobody once it has compacted its log in memory.
-        let leads_alone = |it: &Process| {
-            it.software == Software::FIRST
-                && it.status.first_in_memory.0 > 1
-                && !world.machines[it.machine].has_disk
-                && it.lineage != Some(self.parent)
-                && self.has_leader(world)
-        };
         let survivor = world.process(self.survivor);
         let is_excused = survivor.is_some_and(|it| {
             world.cx.exempt_if(self.was_outrun(world, it), Exemption::OutrunSurvivor)
-                || world.cx.exempt_if(leads_alone(it), Exemption::ClosedFirstRelease)
         });
         world.cx.shards[SHARD].exceed_tolerance();
         ensure(is_excused, "the operator's command takes effect", || {
             format!("{self:?}: {}", world.summary())
         })
-    }
-
-    /// The survivor may raise the level before it has admitted a process of an earlier release.
-    fn upgrade_refused(world: &mut World) {
-        let level = world.cx.shards[SHARD].level;
-        let is_refused = |it: &&Process| it.software.max_level < level && it.member.is_none();
-        let refused: Vec<_> =
-            world.running(SHARD).filter(is_refused).map(|it| it.machine).collect();
-        for machine in refused {
-            world.kill(machine, "it is upgraded");
-            world.start(machine);
-        }
     }
 
     /// The survivor has begun the next generation, or needs none because a majority is left.

@@ -178,16 +178,12 @@ table! {
             .apply(|plan, random| plan.voters = random.pick(&[1, 2])),
         Learners "learners" =>
             often(250).apply(|plan, random| plan.learners = random.pick(&[1, 1, 1, 2])),
-        /// Some processes run the first release, which speaks only level 0.
-        FirstRelease "first-release" => often(100).rule(|it| only_if(!it.has_any(&[Watermark, Careless, Overload]))),
-        /// Some processes run an earlier release, or have `raft.level_max`.
-        EarlierReleases "earlier-releases" => often(200),
         /// Some hosts have no watermark yet.
         OldHosts "old-hosts" => often(150)
             .rule(|it| only_if(it.has(Watermark) && it.has(Snapshots) && !it.has_any(&[Cluster, Reckless]))),
-        /// Processes have a member table and make inquiries, as they do since 0.3.0.
+        /// Processes have a member table and make inquiries. A shard with several groups has neither.
         Discovery "discovery" => often(900)
-            .rule(|it| always_if(it.has_any(&[Cluster, Careless])).or(only_if(!it.has(FirstRelease)))),
+            .rule(|it| always_if(it.has_any(&[Cluster, Careless]))),
         Name "name" => often(350).rule(|it| only_if(it.has(Discovery))),
         /// Processes in memory wait for `mako-raft init` too.
         ManualBootstrap "manual-bootstrap" => often(200).rule(|it| only_if(it.has(Discovery))),
@@ -229,7 +225,7 @@ table! {
         /// Only the designated process executes, as in a program with Mako's own startup.
         SoleExecutor "sole-executor" => often(150).rule(|it| {
             let needs_failover = it.has_any(&[Planned, Reckless, LastingFaults, TakeAway]);
-            let is_other_host = it.has_any(&[Watermark, Overload, HostFiles, FirstRelease, EarlierReleases]);
+            let is_other_host = it.has_any(&[Watermark, Overload, HostFiles]);
             only_if(it.has(Discovery) && !needs_failover && !is_other_host)
         }),
     }

@@ -67,12 +67,12 @@ table! {
         ),
         Moving "moving" => focus(&[(Name, 0), (FewVoters, 0), (Learners, 0), (ManualBootstrap, 0)], &[(Move, 1_000)], 400),
         Snapshots "snapshots" => focus(
-            &[(Snapshots, 1_000), (SmallLog, 1_000), (Watermark, 0), (FirstRelease, 30)],
+            &[(Snapshots, 1_000), (SmallLog, 1_000), (Watermark, 0)],
             &[(Crash, 1_000), (Prefer, 1_000), (DiskLoss, 600), (SnapshotDamage, 600), (Snapshot, 400)],
             300,
         ),
         Members "members" => focus(
-            &[(Discovery, 1_000), (FirstRelease, 0)],
+            &[(Discovery, 1_000)],
             &[(MemberChange, 1_000), (Crash, 1_000), (Move, 0)],
             400,
         ),
@@ -89,8 +89,8 @@ table! {
         Adoption "adoption" => focus(
             &[
                 (Disks, 1_000), (MixedDisks, 0), (Snapshots, 1_000), (SmallLog, 1_000), (Watermark, 0),
-                (UndoOnRefusal, 0), (SavesAsLeader, 0), (FewVoters, 0), (FirstRelease, 0), (Preferred, 0),
-                (Learners, 0), (EarlierReleases, 0), (Overload, 0),
+                (UndoOnRefusal, 0), (SavesAsLeader, 0), (FewVoters, 0), (Preferred, 0),
+                (Learners, 0), (Overload, 0),
             ],
             &[(LoneAdoption, 1_000)],
             50,

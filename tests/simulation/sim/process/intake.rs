@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 
 use bytes::BytesMut;
-use mako_raft::ids::Level;
 use mako_raft::replica::output::Gate;
 use mako_raft::replica::payload::codec::Encoder;
 use mako_raft::replica::payload::{
@@ -45,7 +44,6 @@ pub struct Intakes {
     queue_bytes: usize,
     gate: Gate,
     is_stopped: bool,
-    wants_compression: bool,
     compresses: bool,
     /// The partition of each chunk that awaits its compression, oldest first.
     compressing: VecDeque<usize>,
@@ -66,8 +64,7 @@ impl Intakes {
             queue_bytes: plan.limits.queue_bytes,
             gate: Gate::Closed { leader: None },
             is_stopped: false,
-            wants_compression: plan.has(Feature::Compression),
-            compresses: false,
+            compresses: plan.has(Feature::Compression),
             compressing: VecDeque::new(),
             queues: (0..plan.partitions).map(|_| Queue::default()).collect(),
             refuses_next: false,
@@ -230,10 +227,6 @@ impl Intakes {
 
     pub fn set_allowance(&mut self, partition: usize, allowance: Allowance) {
         self.queues[partition].allowance = allowance;
-    }
-
-    pub fn set_level(&mut self, level: Level) {
-        self.compresses = self.wants_compression && level >= Level::COMPRESSION;
     }
 
     pub fn stop(&mut self) {

@@ -15,7 +15,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use mako_raft::ids::{Files, Level, LogIndex, MemberId, ProcessId, RunId, Slot, Time};
+use mako_raft::ids::{Files, LogIndex, MemberId, ProcessId, RunId, Slot, Time};
 use mako_raft::replica::driver::Driver;
 use mako_raft::replica::output::{Gate, Outputs, Status};
 use mako_raft::replica::payload::Origin;
@@ -133,8 +133,6 @@ pub struct Process {
     pub former: Option<Arc<MemberTable>>,
     pub name: Option<Name>,
     pub inquires: bool,
-    /// The level that its links require.
-    pub level: Level,
     /// The data directory of a named shard records its owner before the first write.
     pub needs_owner: bool,
 
@@ -176,15 +174,12 @@ impl Process {
         if let Some(profile) = host.profile(&cx.plan) {
             replica.set_host_profile(profile);
         }
-        if cx.plan.has(Feature::Compression) {
-            replica.request_compression();
-        }
         if cx.plan.has(Feature::Overload) {
             replica.enable_back_pressure(intake::RECEIPT_BYTES);
         }
         let mut threads = Threads::new(id, Origin { process: me, run }, host, launch.store, cx);
         threads.log_bytes = machine.has_disk.then(|| machine.disk().log_bytes());
-        let name = machine.effective_name();
+        let name = machine.shard_name;
         Self {
             id,
             machine: launch.machine,
@@ -201,7 +196,6 @@ impl Process {
             former: machine.former.clone(),
             name,
             inquires: launch.inquires,
-            level: Level(0),
             needs_owner: name.is_some() && launch.is_empty,
             lineage: None,
             member: None,
@@ -419,10 +413,7 @@ impl Process {
             Input::Up(peer, run, software, files) => {
                 self.seen.old_hosts.remove(&peer);
                 self.seen.peers.insert(peer, software);
-                replica.peer_up(peer, run, software.levels());
-                if software.judges_disks() && self.software.judges_disks() {
-                    replica.peer_reads_disk_reports(peer);
-                }
+                replica.peer_up(peer, run);
                 if files != Files::Same {
                     replica.peer_has_files(peer, files);
                 }

@@ -252,13 +252,7 @@ impl Threads {
     }
 
     /// Adds what the thread that probes the disk has found by now.
-    pub fn measure_disk(
-        &mut self,
-        found: DiskReadings,
-        has_probes: bool,
-        defects: &Defects,
-        cx: &mut Context,
-    ) {
+    pub fn measure_disk(&mut self, found: DiskReadings, defects: &Defects, cx: &mut Context) {
         let mut probes = self.disk_readings.probes.unwrap_or_default();
         if !defects.is_disk_hung && cx.now() >= self.probe_due_us {
             let us = cx.plan.disk_us + defects.disk_delay_us;
@@ -269,8 +263,7 @@ impl Threads {
                 cx.now() + us + 1_000 * PROBE_INTERVAL_MS / (1 + u64::from(cx.has_load));
         }
         let is_damaged = found.is_damaged || defects.is_disk_damaged;
-        self.disk_readings =
-            DiskReadings { probes: has_probes.then_some(probes), is_damaged, ..found };
+        self.disk_readings = DiskReadings { probes: Some(probes), is_damaged, ..found };
     }
 
     /// A call or a reply from another shard.

@@ -110,11 +110,7 @@ pub(super) fn send_report(world: &mut World, id: LifeId, report: ShardReport) ->
     for (to, machine) in subscribers.map(|it| (it.id, it.machine)).collect::<Vec<_>>() {
         let copies = if is_unlucky(world, 10) { world.cx.random.pick(&[0, 2]) } else { 1 };
         for _ in 0..copies {
-            let report = match share_observations(world, id, to) {
-                true => report.clone(),
-                false => Box::new(report.for_earlier_release()),
-            };
-            let input = Input::Report(shard as u16, report);
+            let input = Input::Report(shard as u16, report.clone());
             let delay_us = delay_us(world, from, machine);
             world.after(delay_us, move |world| world.give(to, input));
         }
@@ -122,7 +118,7 @@ pub(super) fn send_report(world: &mut World, id: LifeId, report: ShardReport) ->
     Ok(())
 }
 
-/// Heartbeats keep their order. An earlier release sends none, so the transport of `id` stands in for it.
+/// Heartbeats keep their order.
 pub(super) fn send_heartbeat(
     world: &mut World,
     id: LifeId,
@@ -137,19 +133,9 @@ pub(super) fn send_heartbeat(
     };
     let receivers = world.running(shard).filter(|it| !world.network.is_cut(from, it.machine));
     for (to, machine) in receivers.map(|it| (it.id, it.machine)).collect::<Vec<_>>() {
-        let name = |machine: MachineId| world.machines[machine].name.clone();
-        if share_observations(world, id, to) {
-            let input = Input::Heartbeat(own_shard, name(from), Box::new(heartbeat.clone()));
-            world.after(longest_us(world, from, machine), move |world| world.give(to, input));
-        } else if world.machines[machine].is_voter() {
-            let voters = world.voters(shard).into_iter().map(name).collect();
-            let stand_in = Box::new(Heartbeat::of_earlier_release(voters));
-            world.give(id, Input::Heartbeat(shard as u16, name(machine), stand_in));
-        }
+        let name = world.machines[from].name.clone();
+        let input = Input::Heartbeat(own_shard, name, Box::new(heartbeat.clone()));
+        world.after(longest_us(world, from, machine), move |world| world.give(to, input));
     }
     Ok(())
-}
-
-fn share_observations(world: &World, a: LifeId, b: LifeId) -> bool {
-    [a, b].iter().all(|&it| world.lives[it].software.has_observations())
 }

@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use mako_raft::ids::Level;
 use mako_raft::types::members::{MemberRequest, MemberTable};
 
 use super::files::Name;
@@ -74,8 +73,6 @@ pub struct Shard {
     /// What the database has grown by, beyond its tables (`faults/growth.rs`).
     pub ballast_bytes: u64,
     pub standstill: Standstill,
-    /// The highest level that any replica has applied.
-    pub level: Level,
     /// The operator's running command.
     pub request: Option<MemberRequest>,
     /// A command has failed without a leader's answer, so its change may still be committed.
@@ -131,7 +128,6 @@ impl Shard {
             history: History::new(table.clone()),
             table,
             name: plan.has(Feature::Name).then_some(Name::Production),
-            level: Level(0),
             request: None,
             has_open_change: false,
             is_moving: false,
@@ -160,7 +156,7 @@ impl Shard {
 
     /// Whether the simulator has given its clean databases a cause to differ.
     pub fn may_differ(&self) -> bool {
-        self.has_wrong_replay || !self.log.must_agree() || self.clean.has_unmarked_snapshot
+        self.has_wrong_replay || !self.log.must_agree()
     }
 
     /// A check has found a difference, and no earlier one has vouched for the wrong databases.

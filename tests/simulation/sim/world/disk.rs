@@ -88,7 +88,6 @@ pub struct Disk {
     is_damaged: bool,
     /// How often the log was compacted.
     compactions: u64,
-    rewrites: u64,
     /// The data of all entries that it was ever given.
     appended_bytes: u64,
 }
@@ -310,18 +309,6 @@ impl Disk {
         self.files.paths().into_iter().filter(matches).collect()
     }
 
-    /// Whether release 0.5.0, which reads formats up to 6, could open the directory.
-    pub fn allows_rollback(&self) -> bool {
-        let meta = self.files.contents(&Path::new(DIRECTORY).join("META")).unwrap_or_default();
-        let format = |line: &str| line.strip_prefix("format ")?.parse::<u64>().ok();
-        String::from_utf8_lossy(&meta).lines().find_map(format) <= Some(6)
-    }
-
-    /// How many checkpoints have repeated entries or asked for a sync.
-    pub fn rewrites(&self) -> u64 {
-        self.rewrites
-    }
-
     /// How often the log was compacted.
     pub fn compactions(&self) -> u64 {
         self.compactions
@@ -377,8 +364,6 @@ impl Disk {
 
     /// Takes a write; it is not on disk before [`Disk::append`].
     pub fn write(&mut self, write: Write) {
-        let is_costly = write.must_sync || !write.entries.is_empty();
-        self.rewrites += u64::from(write.checkpoint.is_some() && is_costly);
         self.pending.push(write);
     }
 

@@ -1,9 +1,9 @@
 //! Runs the transport's own handshake between two processes, in no time.
 
-use mako_raft::ids::{ProcessId, Time};
+use mako_raft::ids::{Level, Levels, ProcessId, Time};
 use mako_raft::transport::handshake::{
     Action, Claims, Dial, Environment, Established, Failure, Identity, Input, LinkState, Machine,
-    Policy, Purpose, Role, Stage, TlsMode, GREETING_BYTES,
+    Policy, Purpose, Stage, TlsMode, GREETING_BYTES,
 };
 
 use super::World;
@@ -15,19 +15,18 @@ pub type Outcome = Result<Established, Failure>;
 
 pub fn identity(life: &Process) -> Identity {
     let claims = Claims {
-        is_named: life.name.is_some(),
-        has_lineage: Some(life.replica.has_lineage()),
-        reads_texts: true,
-        reads_disk_reports: true,
+        is_named: life.inquires && life.name.is_some(),
+        has_lineage: life.inquires.then(|| life.replica.has_lineage()),
+        is_current: true,
     };
     Identity {
         me: life.me,
         run: life.run,
         fingerprint: life.first_table.shard.handshake,
         former: life.former.as_ref().map(|it| it.shard.handshake),
-        levels: life.software.levels(),
-        required: Some(life.level),
-        claims: if life.inquires { claims } else { Claims::default() },
+        levels: Levels::OURS,
+        required: Level::CURRENT,
+        claims,
     }
 }
 
@@ -83,7 +82,6 @@ impl<'a> Party<'a> {
             name: life.name.map(|it| it.tag()),
             tls: TlsMode::Off,
             is_local_only: false,
-            role: Role::Control,
             timeout_ms: TIMEOUT_MS,
             claim_ms: 300,
         };

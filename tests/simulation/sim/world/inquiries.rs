@@ -56,8 +56,6 @@ impl Inquiry {
             Some(it) => it,
         };
         let presence = match shake(world, [asker, other], self.peer, Purpose::Inquiry) {
-            // An earlier release refuses what the current code would accept.
-            [Ok(_), _] if !other.inquires => Presence::EarlierRelease,
             [Ok(Established::Inquiry(from)), Ok(Established::Inquiry(to))] => {
                 let (presence, from) = match from {
                     ANYONE => (Presence::OtherFiles, self.peer),

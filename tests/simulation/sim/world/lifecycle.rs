@@ -10,7 +10,7 @@ use mako_raft::types::lineage::introduction::BootstrapMode;
 use mako_raft::types::members::MemberTable;
 
 use super::machine::Storage;
-use super::{LifeId, MachineId, Software, World, POLL_US};
+use super::{LifeId, MachineId, World, POLL_US};
 use crate::sim::checks::{lineages, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::plan::{position, Feature};
@@ -24,15 +24,11 @@ fn ids(table: &MemberTable, are_voters: bool) -> Vec<ProcessId> {
 impl World {
     /// Does nothing if a process runs there, or if a careful operator would not start it.
     pub fn start(&mut self, id: MachineId) {
-        let machine = &mut self.machines[id];
+        let machine = &self.machines[id];
         let shard = &self.cx.shards[machine.shard];
         let is_wanted = !shard.is_tolerated || shard.members.contains(&id);
         if machine.process.is_some() || machine.is_held || !is_wanted {
             return;
-        }
-        // The operator upgrades a process that the shard would refuse for its level.
-        if machine.software.max_level < shard.level && !self.cx.plan.has(Feature::Careless) {
-            machine.software.max_level = Software::CURRENT.max_level;
         }
         self.start_as_it_is(id);
     }
@@ -49,39 +45,20 @@ impl World {
         let (machine, plan) = (&self.machines[id], &self.cx.plan);
         let is_manual = plan.has(Feature::ManualBootstrap)
             || machine.has_disk && !plan.has(Feature::AutoBootstrap);
-        match is_manual && machine.software.knows_inquiries() {
+        match is_manual {
             true => BootstrapMode::Manual,
             false => BootstrapMode::Auto,
         }
-    }
-
-    /// Some promises hold only once every replica has been upgraded beyond 0.4.0.
-    pub fn has_earlier_release(&self) -> bool {
-        let members = self.shards().flat_map(|shard| self.members(shard));
-        let installed = members.map(|it| self.machines[it].software);
-        installed.chain(self.all_running().map(|it| it.software)).any(|it| !it.has_observations())
     }
 
     pub fn start_after(&mut self, delay_us: u64, machine: MachineId) {
         self.after(delay_us, move |world| world.start(machine));
     }
 
-    /// Any start with the level held may be a rollback to 0.5.0.
-    fn check_rollback(&self, id: MachineId) -> Checked {
-        let (machine, held) = (&self.machines[id], super::Software::PREVIOUS.max_level);
-        let shard = &self.cx.shards[machine.shard];
-        let is_held = machine.software.max_level == held && shard.level <= held;
-        if is_held && shard.is_tolerated && !machine.disk().allows_rollback() {
-            return Violation::new("a held level keeps a rollback possible", format!("p{id}"));
-        }
-        Ok(())
-    }
-
     fn launch(&mut self, id: MachineId, table: Arc<MemberTable>, me: ProcessId) -> Checked {
         let (life, now) = (self.lives.len(), self.now());
         let clock = Clock::new(self.cx.random.within(0, 1_000_000_000), now);
         let mut config = self.replica_config(id, &table, me, &clock);
-        self.check_rollback(id)?;
         // The directory may have come from another machine.
         if !self.machines[id].defects.has_limited_space {
             self.machines[id].limit_space(None);
@@ -186,12 +163,11 @@ impl World {
             unix_ms: Some(now / 1_000 + machine.clock_offset_ms),
             record: machine.storage.record,
             history: machine.disk().history.clone(),
-            is_named: machine.effective_name().is_some(),
+            is_named: machine.shard_name.is_some(),
             prefers_designated: preferred == designated,
             ..StartConfig::default()
         };
         let has_table = plan.has(Feature::Discovery);
-        let inquires = has_table && machine.software.knows_inquiries();
         let spills = plan.spill_bytes > 0
             && plan.without_spill != Some(id)
             && (plan.has(Feature::Watermark) || plan.has(Feature::Snapshots) && !machine.has_disk);
@@ -209,7 +185,6 @@ impl World {
             learners: ids(table, false),
             former: machine.former.as_ref().map(former),
             members: has_table.then(|| table.clone()),
-            levels: machine.software.levels(),
             partitions: plan.partition_ids(),
             own_partitions: plan.partition_ids(),
             designated,
@@ -223,7 +198,7 @@ impl World {
             }),
             restore: machine.restore.clone(),
             cluster: (plan.shards > 1).then(place),
-            start: match inquires {
+            start: match has_table {
                 true => start,
                 false => {
                     StartConfig { bootstrap, history: start.history, ..StartConfig::default() }

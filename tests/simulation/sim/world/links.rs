@@ -1,7 +1,7 @@
 //! What the transport does with the connections of a shard: it dials, and reports their events.
 
 use mako_raft::ids::{Files, ProcessId};
-use mako_raft::transport::handshake::{compare_files, stranger, Established, Failure, Purpose};
+use mako_raft::transport::handshake::{compare_files, stranger, Established, Purpose};
 
 use super::handshake::{identity, shake};
 use super::network::{ConnId, Ends, Side};
@@ -46,14 +46,7 @@ fn connect(world: &mut World, lives: [LifeId; 2]) -> bool {
     let Some(peer) = lower.find(|&it| dialler.peer_machine(it) == Some(listener.machine)) else {
         return false;
     };
-    let attempt = |omits_former_files| {
-        shake(world, [dialler, listener], peer, Purpose::Link { omits_former_files })
-    };
-    let mut outcomes = attempt(false);
-    if let Err(Failure::NeedsOtherFingerprint { omits_former_files }) = outcomes[0] {
-        outcomes = attempt(omits_former_files);
-    }
-    match outcomes {
+    match shake(world, [dialler, listener], peer, Purpose::Link) {
         [Ok(Established::Link(answer)), Ok(Established::Link(hello))] => {
             let files = [(hello, listener), (answer, dialler)].map(|(theirs, ours)| {
                 compare_files(&theirs, identity(ours)).unwrap_or(Files::Same)
@@ -118,8 +111,7 @@ pub(super) fn time_out(world: &mut World) {
         world.cx.disturbed_us = world.now();
         let Ends { lives, ids, .. } = world.network.ends(conn);
         for side in 0..2 {
-            let has_observations = world.lives[lives[side]].software.has_observations();
-            if has_observations && world.network.has_stalled(conn, side, world.now()) {
+            if world.network.has_stalled(conn, side, world.now()) {
                 world.give(lives[side], Input::Stalled(ids[1 - side]));
             }
         }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use mako_raft::ids::{Level, Levels, ProcessId};
+use mako_raft::ids::ProcessId;
 use mako_raft::replica::RestoreOrder;
 use mako_raft::types::lineage::introduction::LineageRecord;
 use mako_raft::types::lineage::Lineage;
@@ -16,55 +16,16 @@ use super::LifeId;
 /// A crash within this time of a change loses a file that is saved in the background.
 pub const SAVE_US: u64 = 10_000;
 
-/// The library and the host with which a process is started.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The host with which a process is started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Software {
-    pub max_level: Level,
     /// It is a bank that can pause, writes only logs without a timestamp, and cannot replay a cut.
     pub is_old_host: bool,
 }
 
-impl Default for Software {
-    fn default() -> Self {
-        Self::CURRENT
-    }
-}
-
 impl Software {
-    pub const CURRENT: Self = Self::at(Levels::OURS.max);
-    /// Release 0.5.0, or the current one with the level held for a rollback to it.
-    pub const PREVIOUS: Self = Self::at(Level::HOST_FORMATS);
-    pub const FIRST: Self = Self::at(Level(0));
-    pub const OLD_HOST: Self = Self { is_old_host: true, ..Self::CURRENT };
-
-    pub const fn at(max_level: Level) -> Self {
-        Self { max_level, is_old_host: false }
-    }
-
-    pub fn levels(self) -> Levels {
-        Levels { max: self.max_level, ..Levels::OURS }
-    }
-
-    /// Releases up to 0.2.0 know neither inquiries, nor names, nor `raft.bootstrap`.
-    pub fn knows_inquiries(self) -> bool {
-        self.max_level > Level::MEMBERS
-    }
-
-    /// Releases up to 0.4.0 report neither links nor histories, and grant no drains.
-    pub fn has_observations(self) -> bool {
-        self.max_level >= Level::OBSERVATIONS
-    }
-
-    /// Releases up to 0.6.0 neither probe their disks nor report them. Only those below the newest
-    /// level can be told apart here.
-    pub fn judges_disks(self) -> bool {
-        self.max_level == Levels::OURS.max
-    }
-
-    /// The bank cannot serve until this process has been upgraded.
-    pub fn blocks_the_bank(self) -> bool {
-        self.is_old_host || self.max_level < Level::WATERMARK
-    }
+    pub const CURRENT: Self = Self { is_old_host: false };
+    pub const OLD_HOST: Self = Self { is_old_host: true };
 }
 
 /// What a wipe deletes. Without a data directory, only the member table is stored.
@@ -167,11 +128,6 @@ impl Machine {
         self.storage.disk.limit_space(free_segments);
     }
 
-    /// The name with which its next process starts.
-    pub fn effective_name(&self) -> Option<Name> {
-        self.shard_name.filter(|_| self.software.knows_inquiries())
-    }
-
     /// Whether `table` is from a lineage that its data directory has never known.
     pub fn is_foreign(&self, table: &MemberTable, lineage: &Lineage) -> bool {
         let known = lineage.ancestors.iter().chain([&lineage.id]).map(|&it| it as u32);
@@ -182,7 +138,7 @@ impl Machine {
     /// The table and the id of its next process, or why the library would refuse to start. The
     /// library's own rules, in `crates/config/src/config/members/resolve.rs`, work on real files.
     pub fn identity(&self, is_manual: bool) -> Result<(Arc<MemberTable>, ProcessId), &'static str> {
-        let (storage, name) = (&self.storage, self.effective_name());
+        let (storage, name) = (&self.storage, self.shard_name);
         if self.has_disk && storage.name.is_some() && storage.name != name {
             return Err("its data directory has another shard name");
         }

@@ -21,7 +21,7 @@ mod turn;
 
 use std::collections::BTreeMap;
 
-use mako_raft::ids::{Level, MemberId};
+use mako_raft::ids::MemberId;
 use mako_raft::replica::output::{Outputs, Role};
 
 use super::checks::{self, Checked, Violation};
@@ -154,9 +154,10 @@ impl World {
         if self.cx.plan.has(Feature::Reckless) {
             self.cx.shards[shard].exceed_tolerance();
         }
-        for (&id, software) in all.iter().zip(choose_software(&mut self.cx, all.len())) {
+        for &id in &all {
+            let is_old_host = self.cx.plan.has(Feature::OldHosts) && self.cx.random.chance(400);
             let machine = &mut self.machines[id];
-            (machine.file, machine.software) = (Some(table.clone()), software);
+            (machine.file, machine.software) = (Some(table.clone()), Software { is_old_host });
             machine.shard_name = self.cx.shards[shard].name;
         }
     }
@@ -403,38 +404,4 @@ impl World {
             self.cx.tell(life.machine, || format!("at the end: {:?}", life.replica.status()));
         }
     }
-}
-
-/// The software with which the original machines begin.
-fn choose_software(cx: &mut Context, count: usize) -> Vec<Software> {
-    let Context { plan, random, .. } = cx;
-    // Names, `raft.bootstrap` and clusters need a later release. Like 0.3.0, a process at level 7
-    // neither reports nor learns the kind of host, so the manual has it upgraded before any host.
-    let oldest = match () {
-        _ if plan.features.has_any(&[Feature::Cluster, Feature::OldHosts]) => Level::HOSTS,
-        _ if plan.features.has_any(&[Feature::Name, Feature::ManualBootstrap]) => Level::WATERMARK,
-        _ if plan.features.has_any(&[Feature::Watermark, Feature::Careless]) => Level::MEMBERS,
-        _ => Level::HOST_STATE,
-    };
-    let levels =
-        [Level::HOST_STATE, Level::MEMBERS, Level::WATERMARK, Level::HOSTS, Level::COMPRESSION];
-    let levels: Vec<Level> = levels.into_iter().filter(|&it| it >= oldest).collect();
-    let (earlier, first) = (Software::at(random.pick(&levels)), random.below(count));
-    // A stream of its own, so that the other choices of a seed do not depend on it.
-    let is_previous = earlier.max_level >= Level::HOSTS && random.clone().fork(10).chance(400);
-    let earlier = if is_previous { Software::PREVIOUS } else { earlier };
-    let choose = |at| {
-        let software = match () {
-            // No member gets a log start beside the first release, so one is enough if logs are compacted.
-            _ if plan.has(Feature::FirstRelease)
-                && (at == first || !plan.may_compact() && random.chance(500)) =>
-            {
-                Software::FIRST
-            }
-            _ if plan.has(Feature::EarlierReleases) && random.chance(500) => earlier,
-            _ => Software::CURRENT,
-        };
-        Software { is_old_host: plan.has(Feature::OldHosts) && random.chance(400), ..software }
-    };
-    (0..count).map(choose).collect()
 }

@@ -153,8 +153,7 @@ fn turn(world: &mut World, id: LifeId, request: Option<impl FnOnce(&mut Replica)
     let machine = life.machine;
     let Machine { defects, storage, has_disk, .. } = &world.machines[machine];
     if *has_disk {
-        let probes = life.software.judges_disks();
-        life.threads.measure_disk(storage.disk.readings(), probes, defects, &mut world.cx);
+        life.threads.measure_disk(storage.disk.readings(), defects, &mut world.cx);
     }
     life.turn(&world.network, request, &mut buffers, &mut world.cx)?;
     storage.disk.set_demand(life.replica.space_demand());
@@ -231,13 +230,6 @@ fn handle(world: &mut World, id: LifeId, event: Event) -> Checked {
     let (now, life) = (world.now(), &mut world.lives[id]);
     let (machine, shard) = (&mut world.machines[life.machine], &mut world.cx.shards[life.shard]);
     match event {
-        Event::Level(level) => {
-            (life.level, shard.level) = (level, shard.level.max(level));
-            life.threads.intakes.set_level(level);
-            links::hang_up(world, id, |world, _, other| {
-                world.lives[other].software.max_level < level
-            });
-        }
         Event::Members(table) => {
             if shard.is_tolerated && table.version > shard.table.version {
                 (shard.members, shard.table) = (machines_in(&table).collect(), table.clone());
@@ -291,17 +283,7 @@ fn write(world: &mut World, id: LifeId, out: &mut Outputs) {
     }
 }
 
-fn send(world: &mut World, id: LifeId, to: ProcessId, mut message: PeerMessage) -> Checked {
-    let life = &mut world.lives[id];
-    // The current code at a lower level still sends these, which the earlier releases did not.
-    match &mut message {
-        PeerMessage::AskFitness(_) if life.software.max_level.0 == 0 => return Ok(()),
-        PeerMessage::Standing(standing) if !life.software.knows_inquiries() => {
-            (standing.details, standing.timestamp_limit) = (None, None);
-            (standing.has_watermark, standing.host_format) = (false, 0);
-        }
-        _ => {}
-    }
+fn send(world: &mut World, id: LifeId, to: ProcessId, message: PeerMessage) -> Checked {
     world.cx.minor(|| format!("-> p{} {}", to.0, describe(&message)));
     let frame = wire::encode(GroupId(0), &message);
     let bytes = Bytes::from(frame.joined());

@@ -31,7 +31,7 @@ pub fn snapshot(index: u64, provenance: Provenance) -> Manifest {
     let start = LogStart {
         index: LogIndex(index),
         term: Term(2),
-        level: Level::LOG_STARTS,
+        level: Level(1),
         configuration: ConfState { voters: vec![1], ..ConfState::default() },
         members: vec![Member { process: ProcessId(0), run: RunId(1), id }],
         highest_member: id,

@@ -24,10 +24,6 @@ pub fn run(arguments: &Import) -> Result<String, Unfinished> {
     let staging = first.stage()?;
     let mut seed = Seed::create(&staging.path(), options)?;
     seed.begin_after_files(&slots)?;
-    if seed.level() > first.settings().level_max {
-        let level = seed.level();
-        return Err(format!("an import needs {level}; raise or remove raft.level_max").into());
-    }
     seed.finish(false)?;
     staging.commit()?;
     Ok(format!(

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use mako_raft::backup::{
     joined_place, rename_cluster, DirectorySource, DirectoryStream, Item, Reader, Replay, Summary,
 };
-use mako_raft::ids::{Level, LogIndex, PartitionId};
+use mako_raft::ids::{LogIndex, PartitionId};
 use mako_raft::storage::disk::{self, DiskOptions, RealFiles};
 use mako_raft::types::cluster::Place;
 
@@ -34,21 +34,13 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     }
     let staging = first.stage()?;
     let cluster_name = ours.as_ref().map(|it| it.name.as_str());
-    let Written { summary, place, level } =
+    let Written { summary, place } =
         write_log(replay, &staging.path(), options, cluster_name, progress.as_mut())?;
     drop(progress);
     if let Some(place) = place.as_ref().filter(|_| is_cut_alone) {
         return Err(in_backup(format!(
             "it is from {place}, and all shards of a cluster must stop together; restore the \
              cluster's archive with --time. Nothing was changed"
-        ))
-        .into());
-    }
-    if level > settings.level_max {
-        return Err(in_backup(format!(
-            "its data needs level {}, but raft.level_max is {}; raise or remove that setting on \
-             every replica. Nothing was changed",
-            level.0, settings.level_max.0
         ))
         .into());
     }
@@ -155,8 +147,6 @@ pub(super) struct Written {
     summary: Summary,
     /// The place in a cluster that the backup records.
     place: Option<Place>,
-    /// The restored replica moves to this level.
-    level: Level,
 }
 
 /// If the shard belongs to a cluster, that gets `cluster_name`.
@@ -191,7 +181,6 @@ pub(super) fn write_log(
             Item::Piece(partition, bytes) => seed.append_piece(partition, &bytes)?,
         }
     }
-    let level = seed.level();
     seed.finish(replay.summary().holdings.snapshot.is_some())?;
-    Ok(Written { summary: replay.summary().clone(), place, level })
+    Ok(Written { summary: replay.summary().clone(), place })
 }

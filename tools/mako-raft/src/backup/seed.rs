@@ -9,13 +9,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use mako_raft::backup::{check_restored_entry, imported_log_start, restored_log_start};
-use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId, Slot};
+use mako_raft::ids::{LogIndex, MemberId, PartitionId, RunId, Slot};
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::output::Write;
 use mako_raft::storage::disk::{DiskLog, DiskOptions, RealFiles};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::log_start::LogStart;
-use mako_raft::types::payload::implied_level;
 use mako_raft::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, StoreTask};
 use raft::eraftpb::{Entry, HardState};
 
@@ -45,7 +44,6 @@ pub struct Seed {
     /// Its `inherited` is the last entry so far.
     lineage: Lineage,
     term: u64,
-    level: Level,
     writes: u64,
 }
 
@@ -59,8 +57,8 @@ impl Seed {
         let partitions = options.partitions.clone();
         let opened = DiskLog::open(directory, options, Arc::new(RealFiles));
         let (_, log) = opened.map_err(|error| error.to_string())?;
-        let (store, level) = (log.snapshot_store(), Level(0));
-        let mut seed = Self { store, log, partitions, lineage, term: 1, level, writes: 0 };
+        let store = log.snapshot_store();
+        let mut seed = Self { store, log, partitions, lineage, term: 1, writes: 0 };
         seed.write(Write::default()).map(|()| seed)
     }
 
@@ -86,14 +84,8 @@ impl Seed {
     }
 
     fn begin_at(&mut self, start: LogStart) -> Result<(), String> {
-        (self.lineage.inherited, self.term, self.level) =
-            (start.index.0, start.term.0, start.level);
+        (self.lineage.inherited, self.term) = (start.index.0, start.term.0);
         self.write(Write { start: Some(Box::new(start)), ..Write::default() })
-    }
-
-    /// The level that its contents need.
-    pub fn level(&self) -> Level {
-        self.level
     }
 
     pub fn append_piece(&self, partition: PartitionId, bytes: &[u8]) -> Result<(), String> {
@@ -105,7 +97,6 @@ impl Seed {
             check_restored_entry(entry, &self.partitions)
                 .map_err(|cause| format!("entry {}: {cause}", LogIndex(entry.index)))?;
             (self.lineage.inherited, self.term) = (entry.index, entry.term);
-            self.level = self.level.max(implied_level(&entry.data));
         }
         self.write(Write { entries, ..Write::default() })
     }

@@ -14,10 +14,10 @@ use crate::replicas::{outcome, tool};
 const LOGS: [u8; 5] = [1, 2, 3, 4, 5];
 
 /// Leaves the directory `intact`. Its Raft log has segments of 1 MiB, and a checkpoint after eight.
-fn prepare(layout: &Layout, level: &str, mebibytes_before_snapshot: usize) {
+fn prepare(layout: &Layout, mebibytes_before_snapshot: usize) {
     let builder = layout.alone().data_dir(layout.path("intact")).set("control_socket", "off");
     let builder = builder.set("log_disk_bytes", "8 MiB").set("long_replay_ms", "0");
-    let replica = start(&builder.set("level_max", level)).unwrap();
+    let replica = start(&builder).unwrap();
     let write = |log: &[u8]| drop(eventually(|| replica.0.submit(0, log)?.wait_timeout(SOON)));
     let fill = |mebibytes| (0..8 * mebibytes).for_each(|_| write(&[FILLER; 128 << 10]));
     write(&[1; 500]);
@@ -55,9 +55,9 @@ fn expect(layout: &Layout, status: i32, line: &str, parts: &[&str]) {
     outcome(tool().args(line.split(' ')).current_dir(&layout.directory), status, parts).unwrap();
 }
 
-fn rescue_after_each_damage(level: &str, mebibytes_before_snapshot: usize) {
+fn rescue_after_each_damage(mebibytes_before_snapshot: usize) {
     let layout = Layout::new();
-    prepare(&layout, level, mebibytes_before_snapshot);
+    prepare(&layout, mebibytes_before_snapshot);
     let (data, restored) = (layout.path("a"), layout.path("restored"));
     let builder = |data: &Path| layout.alone().data_dir(data).set("control_socket", "off");
     let damages: [fn(&Path); 6] = [
@@ -109,21 +109,11 @@ fn rescue_after_each_damage(level: &str, mebibytes_before_snapshot: usize) {
 }
 
 #[test]
-fn a_snapshot_before_a_light_checkpoint_is_rescued() {
-    rescue_after_each_damage("11", 3);
+fn a_snapshot_before_a_checkpoint_is_rescued() {
+    rescue_after_each_damage(3);
 }
 
 #[test]
-fn a_snapshot_after_a_light_checkpoint_is_rescued() {
-    rescue_after_each_damage("11", 10);
-}
-
-#[test]
-fn a_snapshot_before_an_ordinary_checkpoint_is_rescued() {
-    rescue_after_each_damage("10", 3);
-}
-
-#[test]
-fn a_snapshot_after_an_ordinary_checkpoint_is_rescued() {
-    rescue_after_each_damage("10", 10);
+fn a_snapshot_after_a_checkpoint_is_rescued() {
+    rescue_after_each_damage(10);
 }

@@ -13,7 +13,7 @@ use mako_raft::ids::LogIndex;
 use mako_raft::types::lineage::history::HistoryRecord;
 use mako_raft::Shard;
 
-use super::{member, start, tool, until};
+use super::{member, start, until};
 
 fn start_founder(layout: &Layout) -> Shard {
     start(member(layout, "a", &["a"]).data_dir(layout.path("a")))
@@ -79,25 +79,6 @@ fn the_later_members_win_and_the_operator_can_still_choose_the_founder() {
     until(&layout, 0, "resume -f a -P a", "Resumed");
     assert_eq!(append(&[&a], "kept"), "common forked kept");
     until(&layout, 0, "status -f a", "The shard accepts logs");
-}
-
-#[test]
-fn a_backup_of_the_founder_fails_although_no_replica_knows_of_a_contradiction() {
-    let layout = Layout::new();
-    let table = grow_and_restore_founder(&layout);
-    // Below level 10, a replica does not compare its history.
-    let founder = member(&layout, "a", &["a"]).set("level_max", "9");
-    let a = start(founder.data_dir(layout.path("a")));
-    append(&[&a], "forked ");
-    let b = start(Builder::new("b").members(&table).data_dir(layout.path("b")));
-    let settings = format!("raft:\n  data_dir: {}\n", layout.path("{process}").display());
-    let output = tool().args(["member", "list", "--yaml", "-f"]).arg(layout.path("b")).output();
-    let members = String::from_utf8(output.unwrap().stdout).unwrap();
-    fs::write(layout.path("members.yml"), members).unwrap();
-    fs::write(layout.path("settings.yml"), settings).unwrap();
-    let backup = "backup -f members.yml -f settings.yml -P a -o a.backup";
-    until(&layout, 3, backup, "it may run from an old copy");
-    shut_down([&a, &b]);
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 mod histories;
 mod joining;
-mod levels;
 mod takeovers;
 
 use std::io::{self, Read, Write};

@@ -17,24 +17,18 @@ pub struct Heartbeat {
     pub leader: Option<String>,
     /// The voters of its shard.
     pub voters: Vec<String>,
-    /// The voters of the receiver's shard that it hears. An earlier release sends no heartbeats, so
-    /// the receiver's transport makes them up for as long as it is connected, with `None` here.
-    pub hears: Option<Vec<String>>,
+    /// The voters of the receiver's shard that it hears.
+    pub hears: Vec<String>,
 }
 
 impl Heartbeat {
-    /// Stands for an open connection to an earlier release, whose shard has these voters.
-    pub fn of_earlier_release(voters: Vec<String>) -> Self {
-        Self { voters, ..Self::default() }
-    }
-
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u64_le(self.term);
         out.put_u8(self.leader.is_some().into());
         if let Some(leader) = &self.leader {
             put_text(out, leader);
         }
-        for names in [&self.voters[..], self.hears.as_deref().unwrap_or_default()] {
+        for names in [&self.voters, &self.hears] {
             out.put_u32_le(names.len() as u32);
             names.iter().for_each(|name| put_text(out, name));
         }
@@ -45,7 +39,7 @@ impl Heartbeat {
             term: rest.u64()?,
             leader: rest.optional(Reader::cluster_text)?,
             voters: rest.names()?,
-            hears: Some(rest.names()?),
+            hears: rest.names()?,
         })
     }
 }

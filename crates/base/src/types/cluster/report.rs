@@ -105,13 +105,6 @@ impl ShardReport {
         self.incarnations.as_ref().is_some_and(|it| it.accepts_channels)
     }
 
-    /// The report as a process below level 10 can read it.
-    pub fn for_earlier_release(&self) -> Self {
-        let backup =
-            Some(self.backup).filter(|&it| it != BackupStage::Cancelled).unwrap_or_default();
-        Self { incarnations: None, backup, ..self.clone() }
-    }
-
     /// The shard as the next opening lists it, once it has sealed.
     pub fn participant(&self) -> Option<Participant> {
         self.seal.map(|seal| Participant::new(self.lineage, self.opening.epoch, seal))

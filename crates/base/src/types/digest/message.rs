@@ -77,21 +77,6 @@ pub enum CheckMessage {
 }
 
 impl CheckMessage {
-    /// Removes what a process below level 8 cannot decode. It would misjudge a comparison in doubt.
-    pub fn remove_origins(&mut self) {
-        match self {
-            Self::Answer(round, Answer::Hashed(digest, _)) => {
-                *self = Self::Answer(*round, Answer::Done(Ok(*digest)));
-            }
-            Self::Progress(id, CheckProgress::Done(comparison)) if comparison.is_in_doubt => {
-                let reason = "the databases have differed, and the check cannot tell which one is \
-                              right; run it on the leader's machine for details";
-                *self = Self::Progress(*id, CheckProgress::Failed(reason.to_owned()));
-            }
-            _ => {}
-        }
-    }
-
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         match self {
             Self::Request(id) => {

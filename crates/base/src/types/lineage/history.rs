@@ -83,11 +83,6 @@ impl TermTable {
         self.terms.iter().any(|it| it.skipped > 0)
     }
 
-    /// Makes the table readable by release 0.5.0.
-    pub fn forget_skipped_terms(&mut self) {
-        self.terms.iter_mut().for_each(|it| it.skipped = 0);
-    }
-
     /// Release 0.5.0 cannot read these, so they are not part of [`Self::encode`].
     pub(in crate::types) fn encode_skipped(&self, out: &mut BytesMut) {
         out.extend(self.terms.iter().map(|it| it.skipped));

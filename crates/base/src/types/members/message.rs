@@ -39,7 +39,7 @@ pub enum Verdict {
     Refused(String),
 }
 
-/// Sent to processes of [`crate::ids::Level::MEMBERS`] and later.
+/// A message about the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberMessage {
     /// The sender's lineage, if it has one, and the newest table that it knows.

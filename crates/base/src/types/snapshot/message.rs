@@ -123,12 +123,12 @@ pub struct Advert {
 
 impl Advert {
     /// The part that a peer below level 11 can decode.
-    pub fn below_level_11(self) -> Self {
+    fn below_level_11(self) -> Self {
         Self { leeway: None, replay: ReplayAdvert::default(), ..self }
     }
 
     /// The part that a peer below level 8 can decode.
-    pub fn below_level_8(self) -> Self {
+    fn below_level_8(self) -> Self {
         Self {
             snapshot_confirmed: None,
             is_in_doubt: false,

@@ -128,10 +128,6 @@ fn a_mutated_message_is_refused_or_is_the_exact_encoding_of_another() {
         let original = encode(GROUP, &message(random)).joined();
         let mutated = mutate(random, &original);
         if let Ok((group, other)) = decode(mutated.clone()) {
-            // Another kind of message may end in free text, in which invalid UTF-8 is replaced.
-            if matches!(&other, PeerMessage::CutOff { reason, .. } if reason.contains('\u{fffd}')) {
-                continue;
-            }
             assert_eq!(encode(group, &other).joined(), mutated, "seed {seed}");
             accepted += 1;
         }

@@ -390,8 +390,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "level_max",
         default: "",
-        about: "The highest [level](upgrading.md#levels) that this process offers. A lower value keeps a rollback to an \
-                earlier release possible.",
+        about: "The highest [level](upgrading.md#levels) that this process offers. It has no effect until a later release \
+                adds a level.",
         kind: Kind::LevelMax,
     },
 ];
@@ -433,7 +433,7 @@ impl Key {
                 "the name of a voting process, a colon, and the lineage's 16 hexadecimal digits (separate several with commas)".to_owned()
             }
             Kind::MovedFrom => "16 hexadecimal digits, or the shard's former files (comma-separated or as a list)".to_owned(),
-            Kind::LevelMax => "a whole number".to_owned(),
+            Kind::LevelMax => "a whole number from 11".to_owned(),
         }
     }
 }

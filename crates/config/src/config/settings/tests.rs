@@ -82,7 +82,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
                 listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
                 long_replay_ms: 60\n  on_step_down: reload\n  pause_timeout_ms: 70\n  check_interval_ms: 80\n  spill_dir: /scratch\n  state_dir: /state\n  spill_bytes: 0\n  \
                 cluster: /cluster.yml\n  tls:\n    cluster_ca: /others\n    operators: [ops, backup]\n    backup_operators: vault\n    ca: /ca\n    cert: /cert\n    key: /key\n    mode: optional\n    status: mutual\n    ca_overlap_ms: 90\n  \
-                moved_from: 0000000000000123\n  level_max: 0\n";
+                moved_from: 0000000000000123\n  level_max: 11\n";
     for key in KEYS {
         assert!(text.contains(&format!("  {}: ", key.name.trim_start_matches("tls."))), "{} is in the text", key.name);
     }
@@ -143,7 +143,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
             lineages: vec![0x00ab_cdef_0123_4567, 1],
         }),
         moved_from: Some(MovedFrom::Fingerprint(0x123)),
-        level_max: Level(0),
+        level_max: Level::CURRENT,
     };
     assert_eq!(read(text), expected);
 }
@@ -299,10 +299,10 @@ fn the_ends_of_a_range_are_in_it_and_what_is_beyond_is_not() {
 #[test]
 fn a_level_that_a_newer_version_speaks_means_the_newest_of_this_one() {
     let newest = Levels::OURS.max;
-    for (asked, level) in [(0, Level(0)), (newest.0.into(), newest), (newest.0 as u64 + 1, newest), (u64::MAX, newest)] {
+    for (asked, level) in [(newest.0.into(), newest), (newest.0 as u64 + 1, newest), (u64::MAX, newest)] {
         assert_eq!(read(&format!("  level_max: {asked}\n")).level_max, level);
     }
-    for wrong in ["-1", "one", "[1]"] {
+    for wrong in ["10", "-1", "one", "[1]"] {
         with(&format!("  level_max: {wrong}\n")).load(&[]).expect_err(wrong);
     }
 }

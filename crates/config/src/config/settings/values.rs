@@ -191,7 +191,7 @@ pub(super) fn set(
                     let level = whole(level).ok_or_else(refused)?;
                     // The file may have been written for a newer version.
                     let level = Level(u16::try_from(level).unwrap_or(u16::MAX));
-                    level.clamp(Levels::OURS.min, Levels::OURS.max)
+                    Some(level.min(Levels::OURS.max)).filter(|&it| it >= Level::CURRENT).ok_or_else(refused)?
                 }
                 _ => return Err(refused()),
             }

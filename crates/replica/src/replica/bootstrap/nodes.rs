@@ -1,7 +1,7 @@
 //! The three ways in which a replica gets its Raft node: it joins a lineage, resumes from its data
 //! directory, or forces a new cluster.
 
-use crate::ids::{Level, LogIndex, MemberId, PartitionId, Slot};
+use crate::ids::{LogIndex, MemberId, PartitionId, Slot};
 use crate::replica::config::{NotResumed, Recovered, ReplicaConfig};
 use crate::replica::lineage::{Lineage, Member};
 use crate::replica::log_start::LogStart;
@@ -88,8 +88,8 @@ pub fn force_new_cluster(
     applied: LogIndex,
     config: &ReplicaConfig,
 ) -> Result<(Node, Option<Write>), String> {
-    // The inherited entries and the stored snapshot may need this level.
-    let inherited_level = Some(old.level()).filter(|&level| level >= Level::WATERMARK);
+    // It decides how the inherited findings are read.
+    let level = old.level();
     let me = Member { process: config.me, run: config.run, id: old.members().next_id() };
     let lineage = old.lineage().continued_by(me, lineage_id, old.last_index());
     let (last_write, mut log) = (old.last_write(), old.into_log());
@@ -100,7 +100,7 @@ pub fn force_new_cluster(
     let mut node =
         Node::new(lineage, me.id, log, applied.0, &config.timing, &config.limits, config.durable)?;
     node.number_writes_after(last_write);
-    node.raise_level(inherited_level.unwrap_or(Level(0)));
+    node.raise_level(level);
     let write = node.membership_write().map(|it| Write { hard_state: Some(hard_state), ..it });
     Ok((node, write))
 }

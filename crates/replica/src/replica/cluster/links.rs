@@ -101,7 +101,7 @@ impl ShardLinks {
         }
         let heartbeat = |(&shard, other): (&u16, &mut OtherShard)| {
             let works = |name: &&String| !self.calls.is_broken(shard, name);
-            let hears = || Some(other.heard.keys().filter(works).cloned().collect());
+            let hears = || other.heard.keys().filter(works).cloned().collect();
             (std::mem::take(&mut other.has_news) || is_due)
                 .then(|| (shard, Heartbeat { hears: hears(), ..self.own.clone() }))
         };
@@ -120,8 +120,7 @@ impl ShardLinks {
 
 impl OtherShard {
     fn reach(&self, shard: u16, me: &str, calls: &Calls) -> ShardReach {
-        let hears_me =
-            |it: &Heartbeat| it.hears.as_ref().is_none_or(|it| it.iter().any(|it| it == me));
+        let hears_me = |it: &Heartbeat| it.hears.iter().any(|it| it == me);
         let is_linked = |name: &String| {
             self.heard.get(name).is_some_and(|(it, _)| hears_me(it))
                 && !calls.is_broken(shard, name)
@@ -131,8 +130,6 @@ impl OtherShard {
         let leader = match latest.and_then(|it| it.leader.as_ref()) {
             Some(name) if is_linked(name) => LeaderLink::Working,
             Some(_) => LeaderLink::Missing,
-            // An earlier release does not say who leads.
-            None if heartbeats().any(|it| it.hears.is_none()) => LeaderLink::Working,
             None => LeaderLink::Unknown,
         };
         let voters = latest.filter(|_| heartbeats().any(hears_me)).map(|it| it.voters.iter());
@@ -157,7 +154,7 @@ mod tests {
             term: 1,
             leader: Some("a".into()),
             voters: names(&["a", "b"]),
-            hears: Some(names(hears)),
+            hears: names(hears),
         };
         assert_eq!(links.reach("me"), reach(LeaderLink::Unknown, None));
         links.receive(1, "a".into(), heartbeat(&["other"]), Time(0));

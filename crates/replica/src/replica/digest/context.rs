@@ -23,8 +23,6 @@ pub struct View {
     pub is_established: bool,
     /// Why no check can be requested here.
     pub refusal: Option<&'static str>,
-    /// The shard is at level 8, so its snapshots record their origins.
-    pub records_origins: bool,
     /// A snapshot is needed, and some replica could begin to save it.
     pub is_save_due: bool,
     pub applied: LogIndex,

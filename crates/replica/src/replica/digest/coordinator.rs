@@ -124,8 +124,8 @@ impl Checks {
         self.findings.open_record()
     }
 
-    pub fn finding_applied(&mut self, finding: Finding, entry: LogIndex, now: Time) {
-        self.findings.apply(finding, entry, now);
+    pub fn finding_applied(&mut self, finding: Finding, entry: LogIndex) {
+        self.findings.apply(finding, entry);
         if let Some(round) = self.scheduler.round_mut() {
             round.finding_applied(finding);
         }
@@ -138,10 +138,6 @@ impl Checks {
     pub fn database_replaced(&mut self) {
         self.participant.database_replaced();
         self.findings.database_replaced();
-    }
-
-    pub fn log_start_sent(&mut self) {
-        self.findings.log_start_sent();
     }
 
     pub fn log_restarted(&mut self, history: CheckHistory) {
@@ -170,7 +166,6 @@ impl Checks {
         loop {
             self.participant.poll(view, &mut self.out);
             self.scheduler.poll(&mut self.findings, view, &mut self.out);
-            self.findings.poll(view, &mut self.out);
             if self.out.is_empty() {
                 return actions;
             }

@@ -1,19 +1,13 @@
 //! Follows the findings in the Raft log, and decides what a comparison adds to them.
 
-use crate::ids::{LogIndex, ProcessId, Term, Time};
+use crate::ids::{LogIndex, ProcessId, Term};
 use crate::types::digest::{
     CheckHistory, CheckVerdict, Compared, Comparison, DatabaseOrigin, Finding,
 };
 
-use super::context::{Action, View};
+use super::context::View;
 
-/// Below level 8 a log start has no findings. The leader then records an open difference again after
-/// each log start that it sends, and at this interval.
-const RECORD_AGAIN_MS: u64 = 5_000;
-/// The interval while the Raft log grows. No disk is compacted past the last of those entries.
-const BUSY_RECORD_AGAIN_MS: u64 = 500;
-
-/// The origin of each compared database. A replica below level 8 reports none.
+/// The origin of each compared database.
 pub type Origins<'a> = &'a dyn Fn(ProcessId) -> Option<DatabaseOrigin>;
 
 #[derive(Debug, Default)]
@@ -21,8 +15,6 @@ pub struct Findings {
     history: CheckHistory,
     /// The entry that has last recorded a difference.
     recorded_at: LogIndex,
-    /// When it was applied, or a later one was proposed. `None` if another is due.
-    last_record: Option<Time>,
     /// In this term, the leader's database was entitled to outvote when it was compared.
     reference: Option<Term>,
 }
@@ -37,10 +29,10 @@ impl Findings {
         self.history.difference().and(Some(self.recorded_at)).filter(|&it| it > LogIndex(0))
     }
 
-    pub fn apply(&mut self, finding: Finding, entry: LogIndex, now: Time) {
+    pub fn apply(&mut self, finding: Finding, entry: LogIndex) {
         self.history.apply(finding);
         if let Finding::Different(..) = finding {
-            (self.recorded_at, self.last_record) = (entry, Some(now));
+            self.recorded_at = entry;
         }
     }
 
@@ -53,27 +45,8 @@ impl Findings {
         (self.history, self.recorded_at) = (history, LogIndex(0));
     }
 
-    /// Its receiver may lead next, and would close a difference that it has never heard of.
-    pub fn log_start_sent(&mut self) {
-        self.last_record = None;
-    }
-
     pub fn database_replaced(&mut self) {
         self.reference = None;
-    }
-
-    pub fn poll(&mut self, view: &View, out: &mut Vec<Action>) {
-        let Some(index) = self.history.difference().filter(|_| !view.records_origins) else {
-            return;
-        };
-        let is_busy = view.applied > self.recorded_at;
-        let interval_ms = if is_busy { BUSY_RECORD_AGAIN_MS } else { RECORD_AGAIN_MS };
-        let is_due = self.last_record.is_none_or(|at| view.now.millis_since(at) >= interval_ms);
-        if view.is_established && is_due {
-            self.last_record = Some(view.now);
-            let finding = Finding::Different(index, self.history.exempt());
-            out.push(Action::ProposeFindings(vec![finding]));
-        }
     }
 
     /// Returns the findings to record, and marks the comparison if it proves nothing.
@@ -100,15 +73,13 @@ impl Findings {
             .iter()
             .filter(|it| it.digest.as_ref().ok() == reference.as_ref())
             .collect();
-        let is_majority = |dissenter| {
-            view.records_origins
-                && 2 * votes(&agreeing, dissenter, origins) > comparison.voters().count()
-        };
+        let is_majority =
+            |dissenter| 2 * votes(&agreeing, dissenter, origins) > comparison.voters().count();
         let is_reference = exempt.is_none()
             && (is_trusted(comparison.leader) || self.reference == Some(view.term));
         let may_decide = is_reference || history.exempt().is_some();
         let confirmations = |is_needed: &dyn Fn(ProcessId) -> bool| {
-            let processes = agreeing.iter().map(|it| it.process).filter(|_| view.records_origins);
+            let processes = agreeing.iter().map(|it| it.process);
             processes.filter(|&it| is_needed(it)).map(|it| Finding::Confirmed(index, it)).collect()
         };
         let (mut findings, mut is_in_doubt): (Vec<Finding>, _) = (Vec::new(), false);

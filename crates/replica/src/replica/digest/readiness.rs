@@ -1,6 +1,6 @@
 //! Decides which replicas can take part in a check.
 
-use crate::ids::{Level, ProcessId};
+use crate::ids::ProcessId;
 use crate::replica::membership;
 use crate::replica::snapshot::{self, Policy};
 use crate::types::digest::DatabaseOrigin;
@@ -25,7 +25,6 @@ pub fn members(view: &membership::View, lineage: u64) -> Vec<Member> {
         Some(peer) if peer.standing.is_some() && peer.member_in(lineage).is_none() => {
             Some("it has not joined the shard")
         }
-        Some(peer) if !peer.knows(Level::WATERMARK) => Some("it runs an earlier release"),
         Some(_) => None,
     };
     let processes = config.voters.iter().chain(&config.learners);

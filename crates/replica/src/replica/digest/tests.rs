@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::ids::{LogIndex, PartitionId, ProcessId, Term, Time};
+use crate::ids::{LogIndex, PartitionId, ProcessId, Term};
 use crate::types::digest::{CheckProgress, CheckVerdict, Digest, DigestTask, Finding, RoundId};
 use crate::types::snapshot::Job;
 
@@ -66,7 +66,7 @@ impl Shard {
         let mut due = VecDeque::from([0, 1, 2]);
         while let Some(at) = due.pop_front() {
             let Replica { checks, view, .. } = &mut self.replicas[at];
-            let (from, now) = (view.me, view.now);
+            let from = view.me;
             for action in checks.poll(view) {
                 match action {
                     Action::Send(to, message) => {
@@ -80,7 +80,7 @@ impl Shard {
                     Action::ProposeCheck(number) => self.proposed.push(number),
                     Action::ProposeFindings(findings) => {
                         for finding in findings {
-                            self.replicas[at].checks.finding_applied(finding, finding.index(), now);
+                            self.replicas[at].checks.finding_applied(finding, finding.index());
                         }
                         due.push_back(at);
                     }
@@ -246,24 +246,7 @@ fn a_difference_is_resolved_only_by_a_check_of_everyone_who_had_a_part_in_it() {
     ];
     let mut checks = Checks::new(0);
     for (finding, is_open) in steps {
-        checks.finding_applied(
-            Finding::decode(finding.encode()).unwrap(),
-            finding.index(),
-            Time(0),
-        );
+        checks.finding_applied(Finding::decode(finding.encode()).unwrap(), finding.index());
         assert_eq!(checks.has_difference(), is_open, "{finding:?}");
     }
-}
-
-#[test]
-fn the_leader_records_an_unresolved_difference_again() {
-    let [Replica { mut checks, mut view, .. }, ..] = Shard::new().replicas;
-    let finding = Finding::Different(LogIndex(4), None);
-    checks.finding_applied(finding, finding.index(), view.now);
-    assert_eq!(checks.poll(&view), []);
-    view.now = view.now.plus_millis(60_000);
-    assert_eq!(checks.poll(&view), [Action::ProposeFindings(vec![finding])]);
-    assert_eq!(checks.poll(&view), []);
-    checks.log_start_sent();
-    assert_eq!(checks.poll(&view), [Action::ProposeFindings(vec![finding])]);
 }

@@ -12,7 +12,7 @@
 //! | the base | votes, control entries, the other files, and segments that are made ahead of time |
 //!
 //! The growth of the database is only an estimate, so it gives way to what a save cannot do
-//! without: a checkpoint, the rest of a fragmented log, and the entries that a download or a
+//! without: the rest of a fragmented log, and the entries that a download or a
 //! takeover needs. A leader that leaves because compaction has not helped keeps only the last
 //! snapshot's size and the log's.
 
@@ -252,11 +252,6 @@ impl Budget {
     /// The writers have to wait until space is freed.
     pub fn is_short(&self) -> bool {
         self.slack().is_some_and(|slack| slack.bytes <= 0)
-    }
-
-    /// Nothing more can be allocated.
-    pub fn is_exhausted(&self) -> bool {
-        self.space.is_some_and(|space| space.free_bytes == 0)
     }
 
     /// Whether a snapshot of the known size could still be completed. It may use half of the base.

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::context::View;
-use crate::ids::{Level, ProcessId, Time};
+use crate::ids::{ProcessId, Time};
 use crate::replica::membership::peers::Peers;
 use crate::replica::node::Node;
 use crate::types::message::Fitness;
@@ -16,11 +16,10 @@ use crate::types::message::Fitness;
 const TIMEOUT_MS: u64 = 50;
 const TIMEOUT_ROUND_TRIPS: u64 = 2;
 
-/// The connected voters whose release answers a survey.
+/// The connected voters.
 pub fn voters_to_survey(node: &Node, peers: &Peers) -> BTreeSet<ProcessId> {
     let voters = peers.connected().filter(|(_, peer)| {
         peer.member_in(node.lineage().id).is_some_and(|member| node.has_voter(member))
-            && peer.knows(Level::LOG_STARTS)
     });
     voters.map(|(process, _)| process).collect()
 }

@@ -12,7 +12,7 @@ use super::pause::{Demand, Pause};
 use super::stop::{self, Retirement, Stop, Stops};
 use super::tenure::Tenures;
 use super::undo::{self, Undo};
-use crate::ids::{LogIndex, PartitionId, ProcessId, Term, Time};
+use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Term, Time};
 use crate::replica::cluster;
 use crate::replica::config::ReplicaConfig;
 use crate::replica::log_start::Timestamps;
@@ -22,7 +22,7 @@ use crate::replica::node::Node;
 use crate::replica::output::{Event, Leadership, Severity};
 use crate::replica::payload::Chunk;
 use crate::types::cluster::ClusterEpoch;
-use crate::types::snapshot::{HostProfile, OnStepDown, RefusalKind, SaveMode, TimestampLimits};
+use crate::types::snapshot::{HostProfile, OnStepDown, RefusalKind, TimestampLimits};
 
 /// What the replica knows about its host. An input with a [`View`], or with the finding of a check,
 /// may add actions, which the caller must get from [`Host::take_actions`] at once.
@@ -123,10 +123,6 @@ impl Host {
         self.database.uses_backlog()
     }
 
-    pub fn saves_by_scan(&self) -> bool {
-        self.has_snapshots() && self.database.save_mode() == SaveMode::LiveScan
-    }
-
     pub fn format(&self) -> u32 {
         self.database.format()
     }
@@ -188,6 +184,7 @@ impl Host {
         let has_replayed = database.uses_watermark() || view.dispatcher.streams().is_idle();
         let is_ready = self.gate.awaits_announcement().is_some_and(|since| {
             view.dispatcher.delivered_index() >= since
+                && view.node.is_some_and(|node| node.level() >= Level::CURRENT)
                 && has_replayed
                 && !loses_logs
                 && !Impediments::new(self, *view).delays_announcement()

@@ -6,7 +6,7 @@
 
 use super::context::{AdoptionClaim, View};
 use super::coordinator::Host;
-use crate::ids::{Level, ProcessId};
+use crate::ids::ProcessId;
 use crate::replica::cluster::Cluster;
 use crate::replica::membership::peers::Peer;
 use crate::replica::message::Report;
@@ -191,14 +191,6 @@ impediments! {
         leader: Leader::Resigns,
         reason: "this process has an incomplete database",
     }
-    /// The host has a watermark, and the shard cannot move to that level.
-    AwaitsLevel: Counts::No(Shortfall::AwaitsLevel) => {
-        announcement: Announcement::Blocked,
-        obstacle: Some(
-            "the host cannot execute, because the watermark needs level 7 on every member; start \
-             and upgrade all replicas, and remove raft.level_max"
-        ),
-    }
     /// Its configuration does not match the cluster, or the single shard, that its data belongs to.
     WrongCluster: Counts::No(Shortfall::WrongCluster) => {
         candidacy: Candidacy::Unfit,
@@ -357,10 +349,6 @@ impl<'a> Impediments<'a> {
             FailingDisk => !view.disk.state().takes_logs() && !view.disk.successors().is_empty(),
             SlowDisk => view.disk.state() == DiskState::Slow && !view.disk.successors().is_empty(),
             NoDatabase => !shard.has_database,
-            AwaitsLevel => {
-                let can_use = |node| shard.can_use(node, Level::WATERMARK);
-                database.uses_watermark() && !view.node.is_some_and(can_use)
-            }
             WrongCluster => view.is_misplaced,
             EpochEnded => view.cluster.is_some_and(Cluster::has_ended),
             AwaitsOpening => {

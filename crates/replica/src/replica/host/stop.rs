@@ -7,7 +7,7 @@
 use super::context::{Action, View};
 use super::coordinator::Host;
 use super::impediments::{Impediment, Impediments};
-use crate::ids::{Level, LogIndex};
+use crate::ids::LogIndex;
 use crate::replica::control::Control;
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Event, Severity};
@@ -141,10 +141,8 @@ impl Stops {
             && !impediments.has(Impediment::SteppingDown);
         let is_due = is_needed
             && !impediments.has(Impediment::Excluded)
-            // It would raise the level, which prevents a rollback.
             && !impediments.has(Impediment::MixedHosts)
-            && (is_known || !keeps_all)
-            && view.shard.can_use(view.node?, Level::WATERMARK);
+            && (is_known || !keeps_all);
         is_due.then_some(Stop::Takeover { keeps_all })
     }
 

@@ -1,6 +1,6 @@
 //! What a leader can tell about the other members.
 
-use crate::ids::{Level, LogIndex, MemberId, ProcessId};
+use crate::ids::{LogIndex, MemberId, ProcessId};
 use crate::replica::config::majority_of;
 use crate::replica::flow::FlowController;
 use crate::replica::host::{Database, Impediment, Impediments};
@@ -44,8 +44,8 @@ pub struct Followers<'a> {
     pub predecessor: Option<ProcessId>,
     /// The leader's own.
     pub impediments: Impediments<'a>,
-    /// The leader's own, unless `raft.level_max` keeps the voters from reporting theirs.
-    pub links: Option<&'a LinkReport>,
+    /// The leader's own.
+    pub links: &'a LinkReport,
 }
 
 /// Whether a follower whose report says "speculative" keeps its database, as it does after a pause
@@ -115,9 +115,7 @@ impl Followers<'_> {
             is_unreliable: self.is_unreliable(peer, advert),
             is_dispensable: is_learner || is_witness && has_stopped || self.can_replace_hung(peer),
             has_stopped,
-            // Below that level it could never be given a log start.
-            was_gone_before: node.level() >= Level::LOG_STARTS
-                && (was_hung || self.was_gone(member, peer)),
+            was_gone_before: was_hung || self.was_gone(member, peer),
             // Its log is unknown until it has acknowledged anything to this leader.
             could_lead: in_reach
                 && votes
@@ -166,7 +164,7 @@ impl Followers<'_> {
     /// This leader's links have stalled to so many voters that the fault is probably its own. Small
     /// entries may still commit. It steps down instead of giving up a member.
     pub fn has_stalled_links(&self) -> bool {
-        self.links.is_some_and(|it| it.stalls_without(None, &self.view.config.voters))
+        self.links.stalls_without(None, &self.view.config.voters)
     }
 
     /// Its callbacks have hung for as long as a silent member is waited for, and this leader could
@@ -238,10 +236,8 @@ impl Followers<'_> {
     pub fn replication(&self) -> Option<link_monitor::Observation> {
         let (node, commit) = (self.node, self.node.commit_index());
         let hidden_successor = self.hidden_successor();
-        let is_deprived = |it: &Member| {
-            self.links.is_some_and(|own| own.stalled.contains(&it.process))
-                && node.matched(it.id) < commit
-        };
+        let is_deprived =
+            |it: &Member| self.links.stalled.contains(&it.process) && node.matched(it.id) < commit;
         let withholds_entries = || self.has_stalled_links() && self.members().any(is_deprived);
         if commit == node.last_index() && hidden_successor.is_none() && !withholds_entries() {
             return None;
@@ -279,7 +275,7 @@ impl Followers<'_> {
     /// replace the voters that are `lacking`. A blocked follower still answers heartbeats, so
     /// Raft would keep this leader for ever.
     fn hidden_majority(&self, ready: &[ProcessId], lacking: usize) -> Option<ProcessId> {
-        let (config, own) = (self.view.config, self.links.filter(|_| lacking > 0)?);
+        let (config, own) = (self.view.config, (lacking > 0).then_some(self.links)?);
         ready.iter().filter(|&&it| it != config.me).find_map(|&follower| {
             let links = self.links_of(follower)?;
             let is_hidden =
@@ -298,7 +294,7 @@ impl Followers<'_> {
     /// If this leader cannot serve: a voter that may have a database, and that only other voters hear.
     fn hidden_successor(&self) -> Option<ProcessId> {
         use Impediment::{AheadOfLog, HungDisk, NoDatabase, ShortOfSpace, StuckCallback};
-        let (voters, own) = (&self.view.config.voters, self.links?);
+        let (voters, own) = (&self.view.config.voters, self.links);
         let is_hidden = |voter: &ProcessId| {
             !own.heard.contains(voter)
                 && self.may_have_database(*voter)
@@ -359,9 +355,9 @@ impl Followers<'_> {
 
     fn links_of(&self, process: ProcessId) -> Option<&LinkReport> {
         let Some(peer) = self.view.peers.get(process) else {
-            return self.links.filter(|_| process == self.view.config.me);
+            return (process == self.view.config.me).then_some(self.links);
         };
-        let is_heard = self.links?.heard.contains(&process);
+        let is_heard = self.links.heard.contains(&process);
         peer.observations().filter(|_| is_heard).map(|it| &it.links)
     }
 

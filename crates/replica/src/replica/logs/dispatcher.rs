@@ -7,7 +7,7 @@ use std::io;
 use bytes::Bytes;
 use raft::eraftpb::{Entry, EntryType};
 
-use crate::ids::{Level, LogIndex, PartitionId, Slot, Term, Time};
+use crate::ids::{LogIndex, PartitionId, Slot, Term, Time};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::control::Control;
 use crate::replica::log_start::{LogStart, Timestamps};
@@ -216,12 +216,7 @@ impl Dispatcher {
             true => self.held_index(),
             // A leader with a disk or more memory keeps proposing while it waits for a slow member.
             // A witness may have the only other copy of what that member needs.
-            false
-                if !node.is_leader()
-                    && has_database
-                    && node.level() >= Level::LOG_STARTS
-                    && self.memory(Some(node)).is_doubled() =>
-            {
+            false if !node.is_leader() && has_database && self.memory(Some(node)).is_doubled() => {
                 self.held_index()
             }
             false => droppable.min(self.held_index()),
@@ -243,25 +238,20 @@ impl Dispatcher {
             || self.is_filled_for_others(node, peers, has_database)
     }
 
-    /// This follower can keep no more committed entries for a slow member.
+    /// This witness can keep no more committed entries for a slow member.
     pub fn is_filled_for_others(&self, node: &Node, peers: &Peers, has_database: bool) -> bool {
         !node.is_leader()
+            && !has_database
             && !node.log().has_older()
             && self.memory(Some(node)).is_doubled()
             && node.log().first_in_memory() <= node.commit_index().0
-            && peers
-                .leader_of(node)
-                .and_then(|it| peers.get(it))
-                .is_some_and(|it| Self::must_stop(it, node, !has_database))
+            && peers.leader_of(node).and_then(|it| peers.get(it)).is_some_and(Self::keeps_proposing)
     }
 
-    /// Whether this follower can drop nothing, and `leader` would keep proposing. A leader without a
-    /// disk or a database stops by itself, and may need a commit before anything can be dropped.
-    fn must_stop(leader: &Peer, node: &Node, is_witness: bool) -> bool {
-        // An earlier release does not say whether it has a disk.
-        let has_disk = leader.observations().map_or(is_witness, |it| it.has_disk);
-        (is_witness || node.level() < Level::LOG_STARTS)
-            && has_disk
+    /// Whether `leader` would keep proposing. One without a disk or a database stops by itself, and
+    /// may need a commit before anything can be dropped.
+    fn keeps_proposing(leader: &Peer) -> bool {
+        leader.observations().is_none_or(|it| it.has_disk)
             && leader.standing.as_ref().is_some_and(|it| !it.is_witness)
     }
 

@@ -11,9 +11,7 @@
 use std::collections::BTreeMap;
 
 use super::stalls::Stalls;
-use crate::ids::{Level, LogIndex, MemberId, Time};
-use crate::replica::membership::View;
-use crate::replica::node::Node;
+use crate::ids::{LogIndex, MemberId, Time};
 
 /// A member that was given up gets no second wait for this many times the first. Otherwise one that takes log starts and no
 /// entries would stop the shard each time that the log fills.
@@ -69,37 +67,6 @@ pub struct Holding {
     full_since: Option<(Time, LogIndex)>,
 }
 
-/// When the log is cut behind a member that still needs it.
-#[derive(Debug, Clone, Copy)]
-pub struct Rule {
-    /// So many complete databases in reach have what is cut, beside the leader's.
-    pub companions: usize,
-    /// The log has been full for so long.
-    pub patience_ms: u64,
-    /// A member that is given up can continue from a log start, so its earlier stalls may count too.
-    pub has_log_starts: bool,
-}
-
-impl Rule {
-    /// The rule at the shard's present level. `others` are changed if none of them may be cut off.
-    pub fn of(node: &Node, others: &mut [Standpoint], view: &View) -> Self {
-        let timing = &view.config.timing;
-        let companions = node.log().conf_state().voters.len() / 2;
-        let lacks_majority = others.iter().filter(|other| other.could_lead).count() < companions;
-        if node.level() >= Level::LOG_STARTS {
-            Self { companions: 1, patience_ms: timing.slow_member_ms, has_log_starts: true }
-        } else if !node.log().has_older() && (view.can_raise_the_level(node) || lacks_majority) {
-            // In a moment every member can be given a log start, so none is cut off before.
-            // Without a majority, an absent member may be the only one that can restore it.
-            others.iter_mut().for_each(|other| (other.is_awaited, other.is_starved) = (true, false));
-            Self { companions: 1, patience_ms: u64::MAX, has_log_starts: false }
-        } else {
-            // A member that cannot be given a log start would be lost to the majority.
-            Self { companions, patience_ms: timing.absent_ms, has_log_starts: false }
-        }
-    }
-}
-
 impl Retention {
     /// The log through here may go when memory is short.
     pub fn droppable(&self) -> LogIndex {
@@ -150,7 +117,7 @@ impl Retention {
         others: &[Standpoint],
         gone: LogIndex,
         is_full: bool,
-        rule: Rule,
+        patience_ms: u64,
         now: Time,
     ) -> Option<MemberId> {
         // Who is behind the cut needs a log start, whatever stays.
@@ -168,22 +135,19 @@ impl Retention {
         let awaited = others.iter().filter(|other| other.is_awaited && is_served(other));
         let slowest =
             awaited.min_by_key(|other| other.has).filter(|other| other.has < own_delivered);
-        let holder = slowest.filter(|_| is_full && rule.has_log_starts).map(|it| (it.member, it.has));
-        let has_stalled = self.stalls.observe(holder, rule.patience_ms, now);
+        let holder = slowest.filter(|_| is_full).map(|it| (it.member, it.has));
+        let has_stalled = self.stalls.observe(holder, patience_ms, now);
         let Some(slowest) = slowest else {
             self.droppable = self.droppable.max(own_delivered);
             self.holding = None;
             return None;
         };
         self.droppable = self.droppable.max(slowest.has);
-        let mut complete: Vec<LogIndex> = others
+        let complete = others
             .iter()
             .filter(|other| other.could_lead && !other.is_unreliable)
-            .map(|other| other.has.min(own_delivered))
-            .collect();
-        complete.sort_unstable_by(|a, b| b.cmp(a));
-        let without_it =
-            complete.get(rule.companions.max(1) - 1).copied().filter(|&has| has > slowest.has);
+            .map(|other| other.has.min(own_delivered));
+        let without_it = complete.max().filter(|&has| has > slowest.has);
         let voters_have = others.iter().filter(|other| !other.is_dispensable && other.is_awaited && is_served(other)).map(|other| other.has);
         let without_dispensable = Some(voters_have.fold(own_delivered, Ord::min)).filter(|&has| slowest.is_dispensable && has > slowest.has);
         let without_it = without_dispensable.or(without_it);
@@ -194,8 +158,8 @@ impl Retention {
         self.holding =
             Some(Holding { member: slowest.member, is_needed: without_it.is_none(), full_since });
         let is_overdue =
-            has_stalled || full_since.is_some_and(|(since, _)| now.millis_since(since) >= rule.patience_ms);
-        self.abandoned.retain(|_, at| now.millis_since(*at) < rule.patience_ms.saturating_mul(RELAPSE_PATIENCES));
+            has_stalled || full_since.is_some_and(|(since, _)| now.millis_since(since) >= patience_ms);
+        self.abandoned.retain(|_, at| now.millis_since(*at) < patience_ms.saturating_mul(RELAPSE_PATIENCES));
         let has_relapsed = is_full && slowest.has_stopped && self.abandoned.contains_key(&slowest.member);
         // Otherwise the wait of the former leader would be repeated, and lengthen the failover.
         let is_gone = is_full && slowest.was_gone_before;
@@ -226,29 +190,26 @@ mod tests {
 
     /// Nothing of the log is gone.
     const WHOLE: LogIndex = LogIndex(0);
-    const RULE: Rule = Rule { companions: 1, patience_ms: 1_000, has_log_starts: true };
+    const PATIENCE_MS: u64 = 1_000;
 
     #[test]
-    fn stalls_add_up_only_if_the_member_can_be_given_a_log_start() {
-        let is_given_up = |has_log_starts| {
-            let (mut r, rule) = (Retention::default(), Rule { has_log_starts, ..RULE });
-            // The log is full for 800 ms of each second.
-            (0..100).any(|step| {
-                let (has, is_full) = (step / 10, step % 10 < 8);
-                r.decide(LogIndex(50), &[at(2, has), at(3, 50)], WHOLE, is_full, rule, ms(step * 100)).is_some()
-            })
-        };
-        assert_eq!((is_given_up(true), is_given_up(false)), (true, false));
+    fn stalls_add_up() {
+        let mut r = Retention::default();
+        // The log is full for 800 ms of each second.
+        assert!((0..100).any(|step| {
+            let (has, is_full) = (step / 10, step % 10 < 8);
+            r.decide(LogIndex(50), &[at(2, has), at(3, 50)], WHOLE, is_full, PATIENCE_MS, ms(step * 100)).is_some()
+        }));
     }
 
     #[test]
     fn a_starved_member_is_given_up_and_gets_no_second_wait_after_its_log_start() {
         let mut r = Retention::default();
         let starved = Standpoint { is_starved: true, ..at(3, 30) };
-        r.decide(LogIndex(100), &[at(2, 100), starved], WHOLE, true, RULE, ms(0));
+        r.decide(LogIndex(100), &[at(2, 100), starved], WHOLE, true, PATIENCE_MS, ms(0));
         assert_eq!(r.droppable(), LogIndex(100));
         let witness = Standpoint { has_stopped: true, could_lead: false, ..at(3, 100) };
-        r.decide(LogIndex(200), &[at(2, 200), witness], LogIndex(100), true, RULE, ms(500));
+        r.decide(LogIndex(200), &[at(2, 200), witness], LogIndex(100), true, PATIENCE_MS, ms(500));
         assert_eq!(r.droppable(), LogIndex(200));
     }
 
@@ -256,9 +217,9 @@ mod tests {
     fn a_rebuilt_leader_waits_for_callbacks_that_are_behind_its_log_start() {
         let (mut r, start) = (Retention::default(), LogIndex(104));
         r.heard_from_leader(LogIndex(100));
-        r.decide(LogIndex(130), &[Standpoint { matched: LogIndex(130), ..at(2, 100) }], start, false, RULE, ms(0));
+        r.decide(LogIndex(130), &[Standpoint { matched: LogIndex(130), ..at(2, 100) }], start, false, PATIENCE_MS, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(100), Some((2, true))));
-        r.decide(LogIndex(130), &[at(2, 100)], start, false, RULE, ms(0));
+        r.decide(LogIndex(130), &[at(2, 100)], start, false, PATIENCE_MS, ms(0));
         assert_eq!(r.droppable(), LogIndex(130), "this one needs a log start");
     }
 
@@ -266,22 +227,22 @@ mod tests {
     fn what_every_awaited_member_has_may_go_and_who_is_gone_is_not_awaited() {
         let mut r = Retention::default();
         assert_eq!(
-            r.decide(LogIndex(50), &[at(2, 40), at(3, 30)], WHOLE, false, RULE, ms(0)),
+            r.decide(LogIndex(50), &[at(2, 40), at(3, 30)], WHOLE, false, PATIENCE_MS, ms(0)),
             None
         );
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(30), Some((3, false))));
         let gone = Standpoint { is_awaited: false, could_lead: false, ..at(3, 30) };
-        r.decide(LogIndex(50), &[at(2, 40), gone], WHOLE, true, RULE, ms(0));
+        r.decide(LogIndex(50), &[at(2, 40), gone], WHOLE, true, PATIENCE_MS, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(40), Some((2, true))));
-        r.decide(LogIndex(50), &[at(2, 60), gone], WHOLE, true, RULE, ms(0));
+        r.decide(LogIndex(50), &[at(2, 60), gone], WHOLE, true, PATIENCE_MS, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(50), None));
     }
 
     #[test]
     fn a_learner_is_given_up_even_by_a_lone_voter() {
         let (mut r, learner) = (Retention::default(), [Standpoint { is_dispensable: true, could_lead: false, ..at(2, 10) }]);
-        assert_eq!(r.decide(LogIndex(50), &learner, WHOLE, true, RULE, ms(0)), None);
-        assert_eq!(r.decide(LogIndex(50), &learner, WHOLE, true, RULE, ms(1_000)), MemberId::new(2));
+        assert_eq!(r.decide(LogIndex(50), &learner, WHOLE, true, PATIENCE_MS, ms(0)), None);
+        assert_eq!(r.decide(LogIndex(50), &learner, WHOLE, true, PATIENCE_MS, ms(1_000)), MemberId::new(2));
         assert_eq!(r.droppable(), LogIndex(50));
     }
 
@@ -289,37 +250,37 @@ mod tests {
     fn a_member_that_stops_again_gets_no_second_wait() {
         let mut r = Retention::default();
         let others = |has| [Standpoint { has_stopped: true, ..at(2, has) }, at(3, has + 40)];
-        assert_eq!(r.decide(LogIndex(50), &others(10), WHOLE, true, RULE, ms(0)), None);
-        assert!(r.decide(LogIndex(50), &others(10), WHOLE, true, RULE, ms(1_000)).is_some());
-        assert!(r.decide(LogIndex(100), &others(60), WHOLE, true, RULE, ms(2_000)).is_some());
-        assert_eq!(r.decide(LogIndex(150), &others(110), WHOLE, true, RULE, ms(60_000)), None);
+        assert_eq!(r.decide(LogIndex(50), &others(10), WHOLE, true, PATIENCE_MS, ms(0)), None);
+        assert!(r.decide(LogIndex(50), &others(10), WHOLE, true, PATIENCE_MS, ms(1_000)).is_some());
+        assert!(r.decide(LogIndex(100), &others(60), WHOLE, true, PATIENCE_MS, ms(2_000)).is_some());
+        assert_eq!(r.decide(LogIndex(150), &others(110), WHOLE, true, PATIENCE_MS, ms(60_000)), None);
     }
 
     #[test]
     fn a_new_leader_does_not_wait_for_a_member_that_was_gone_before() {
         let mut r = Retention::default();
         let others = [Standpoint { was_gone_before: true, could_lead: false, ..at(2, 10) }, at(3, 50)];
-        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, false, RULE, ms(0)), None);
-        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, true, RULE, ms(0)), MemberId::new(2));
+        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, false, PATIENCE_MS, ms(0)), None);
+        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, true, PATIENCE_MS, ms(0)), MemberId::new(2));
     }
 
     #[test]
     fn who_holds_a_full_log_for_too_long_is_waited_for_no_longer() {
         let mut r = Retention::default();
         let others = [at(2, 10), at(3, 50)];
-        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, false, RULE, ms(0)), None);
+        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, false, PATIENCE_MS, ms(0)), None);
         assert_eq!(
-            r.decide(LogIndex(50), &others, WHOLE, true, RULE, ms(5_000)),
+            r.decide(LogIndex(50), &others, WHOLE, true, PATIENCE_MS, ms(5_000)),
             None,
             "it was not full before"
         );
-        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, true, RULE, ms(5_999)), None);
+        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, true, PATIENCE_MS, ms(5_999)), None);
         assert_eq!(
-            r.decide(LogIndex(50), &others, WHOLE, true, RULE, ms(6_000)),
+            r.decide(LogIndex(50), &others, WHOLE, true, PATIENCE_MS, ms(6_000)),
             Some(others[0].member)
         );
         assert_eq!(r.droppable(), LogIndex(50));
-        r.decide(LogIndex(60), &[at(2, 20), at(3, 60)], LogIndex(50), true, RULE, ms(6_010));
+        r.decide(LogIndex(60), &[at(2, 20), at(3, 60)], LogIndex(50), true, PATIENCE_MS, ms(6_010));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(60), None), "it is behind the cut");
     }
 
@@ -331,7 +292,7 @@ mod tests {
                 let gone = step * entries_per_s / 10;
                 let far = Standpoint { is_close_behind, ..at(2, gone) };
                 let (own, others) = (LogIndex(gone + 400), [far, at(3, gone + 400)]);
-                r.decide(own, &others, LogIndex(gone), true, RULE, ms(step * 100)).is_some()
+                r.decide(own, &others, LogIndex(gone), true, PATIENCE_MS, ms(step * 100)).is_some()
             })
         };
         assert_eq!(first_given_up(5, true), None);
@@ -344,7 +305,7 @@ mod tests {
         let witness = Standpoint { could_lead: false, ..at(3, 50) };
         for t in [0, 1_000, 90_000] {
             assert_eq!(
-                r.decide(LogIndex(50), &[at(2, 10), witness], WHOLE, true, RULE, ms(t)),
+                r.decide(LogIndex(50), &[at(2, 10), witness], WHOLE, true, PATIENCE_MS, ms(t)),
                 None,
                 "at {t} ms"
             );
@@ -357,9 +318,9 @@ mod tests {
         let mut r = Retention::default();
         r.heard_from_leader(LogIndex(40));
         let dead = Standpoint { is_awaited: false, could_lead: false, ..at(3, 50) };
-        r.decide(LogIndex(50), &[at(2, 10), dead], LogIndex(5), false, RULE, ms(0));
+        r.decide(LogIndex(50), &[at(2, 10), dead], LogIndex(5), false, PATIENCE_MS, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(40), Some((2, true))));
-        r.decide(LogIndex(90), &[at(2, 40), dead], LogIndex(40), true, RULE, ms(90_000));
+        r.decide(LogIndex(90), &[at(2, 40), dead], LogIndex(40), true, PATIENCE_MS, ms(90_000));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(40), Some((2, true))));
     }
 
@@ -368,7 +329,7 @@ mod tests {
         let mut r = Retention::default();
         r.heard_from_leader(LogIndex(40));
         let unknown = Standpoint { matched: LogIndex(0), could_lead: false, ..at(2, 40) };
-        r.decide(LogIndex(90), &[unknown], LogIndex(60), false, RULE, ms(0));
+        r.decide(LogIndex(90), &[unknown], LogIndex(60), false, PATIENCE_MS, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(40), Some((2, true))));
     }
 
@@ -377,9 +338,9 @@ mod tests {
         let mut r = Retention::default();
         r.heard_from_leader(LogIndex(60));
         let returned = Standpoint { matched: LogIndex(80), ..at(2, 50) };
-        r.decide(LogIndex(90), &[returned], LogIndex(60), true, RULE, ms(0));
+        r.decide(LogIndex(90), &[returned], LogIndex(60), true, PATIENCE_MS, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(60), Some((2, true))));
-        r.decide(LogIndex(90), &[returned, at(3, 90)], LogIndex(60), true, RULE, ms(0));
+        r.decide(LogIndex(90), &[returned, at(3, 90)], LogIndex(60), true, PATIENCE_MS, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(90), None));
     }
 
@@ -388,7 +349,7 @@ mod tests {
         let mut r = Retention::default();
         r.heard_from_leader(LogIndex(60));
         let others = [Standpoint { matched: LogIndex(80), ..at(2, 50) }, at(3, 10)];
-        r.decide(LogIndex(90), &others, LogIndex(60), true, RULE, ms(0));
+        r.decide(LogIndex(90), &others, LogIndex(60), true, PATIENCE_MS, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(60), Some((2, true))));
     }
 
@@ -396,24 +357,11 @@ mod tests {
     fn the_cut_goes_no_further_than_the_second_best_database() {
         let mut r = Retention::default();
         let others = [at(2, 10), at(3, 30), at(4, 20)];
-        r.decide(LogIndex(50), &others, WHOLE, true, RULE, ms(0));
+        r.decide(LogIndex(50), &others, WHOLE, true, PATIENCE_MS, ms(0));
         assert_eq!(
-            r.decide(LogIndex(50), &others, WHOLE, true, RULE, ms(1_000)),
+            r.decide(LogIndex(50), &others, WHOLE, true, PATIENCE_MS, ms(1_000)),
             Some(others[0].member)
         );
         assert_eq!(r.droppable(), LogIndex(30));
-    }
-
-    #[test]
-    fn where_nobody_can_be_given_a_log_start_a_majority_keeps_what_it_needs() {
-        let mut r = Retention::default();
-        let (others, rule) =
-            ([at(2, 10), at(3, 30), at(4, 20), at(5, 5)], Rule { companions: 2, ..RULE });
-        r.decide(LogIndex(50), &others, WHOLE, true, rule, ms(0));
-        assert_eq!(
-            r.decide(LogIndex(50), &others, WHOLE, true, rule, ms(1_000)),
-            Some(others[3].member)
-        );
-        assert_eq!(r.droppable(), LogIndex(20));
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{Level, LogIndex, ProcessId, RunId};
+use crate::ids::{LogIndex, ProcessId, RunId};
 use crate::replica::config::Limits;
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::membership::View;
@@ -82,11 +82,11 @@ impl Trimmer {
     }
 
     /// Every other process could be given a log start and load a snapshot.
-    pub fn can_all_load(&self, node: &Node, peers: &Peers) -> bool {
+    pub fn can_all_load(&self, peers: &Peers) -> bool {
         let can_load = |(process, peer): (ProcessId, &Peer)| {
             self.loaders.get(&process).is_some_and(|&run| peer.last_run == Some(run))
         };
-        node.level() >= Level::LOG_STARTS && peers.all().all(can_load)
+        peers.all().all(can_load)
     }
 
     /// `None` if this replica cannot tell what the others need.

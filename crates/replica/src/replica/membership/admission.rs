@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ids::{Level, LogIndex, MemberId, ProcessId, RunId};
+use crate::ids::{LogIndex, MemberId, ProcessId, RunId};
 use crate::replica::config::majority_of;
 use crate::replica::lineage::Member;
 use crate::replica::message::{PeerMessage, Standing};
@@ -80,33 +80,6 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Whether the level of log starts can no longer wait for a configured process that is not a
-    /// member. That one may run the first release, which can join only until the first compaction.
-    pub fn needs_log_starts(leader: &Leader, will_compact_disk: bool) -> bool {
-        let log = leader.node.log();
-        let is_half_full = log.bytes() >= leader.view.config.limits.log_memory_bytes / 2;
-        // A member without a disk may lead next, with only what this leader has in memory.
-        let lacks_disk =
-            |(_, peer): (ProcessId, &Peer)| peer.observations().is_some_and(|it| !it.has_disk);
-        let compacts_soon = match log.has_older() {
-            true => {
-                will_compact_disk
-                    || (is_half_full || log.first_in_memory() > 1)
-                        && leader.view.peers.connected().any(lacks_disk)
-            }
-            false => is_half_full,
-        };
-        !log.reaches_back_to_the_start() || compacts_soon
-    }
-
-    /// A process that cannot be admitted until the level rises. Its own log cannot say why.
-    pub fn held_back(Leader { node, view, .. }: &Leader) -> Option<ProcessId> {
-        let is_held = admits_nobody(node) && !view.can_raise_the_level(node);
-        let mut waiting =
-            view.peers.connected().filter(|(_, peer)| peer.may_be_admitted_to(node.lineage().id));
-        is_held.then(|| waiting.next())?.map(|(process, _)| process)
-    }
-
     pub fn starts_offered(&mut self, members: &BTreeSet<MemberId>, start: LogIndex) {
         self.starts.extend(members.iter().map(|&member| (member, start)));
     }
@@ -221,7 +194,7 @@ pub fn due_log_starts(
     let may_restart = |member: MemberId| {
         node.may_change_members() || !node.log().conf_state().learners.contains(&member.get())
     };
-    let peers = view.peers.connected().filter(|_| node.level() >= Level::LOG_STARTS);
+    let peers = view.peers.connected();
     let peers = peers.filter(|&(it, peer)| view.has_database || has_nothing_to_lose(it, peer));
     let due = peers.filter_map(|(process, peer)| {
         let member = peer.member_in(node.lineage().id)?;
@@ -261,9 +234,6 @@ fn others_hold(Leader { node, view, .. }: &Leader, newcomer: &Member, start: Log
 }
 
 fn due_admission(Leader { node, view, .. }: &Leader) -> Option<Change> {
-    if admits_nobody(node) {
-        return None;
-    }
     let may_join = |&(process, _): &(ProcessId, &Peer)| {
         moving::may_be_admitted(view, process) && !view.registry.is_leaving(process)
     };
@@ -275,11 +245,6 @@ fn due_admission(Leader { node, view, .. }: &Leader) -> Option<Change> {
         let id = node.members().next_id();
         (is_quiet && is_new).then_some(Change::Admit(Member { process, run, id }))
     })
-}
-
-/// A new member would need entries that are gone, and cannot be given a log start.
-fn admits_nobody(node: &Node) -> bool {
-    node.level() < Level::LOG_STARTS && !node.log().reaches_back_to_the_start()
 }
 
 /// The voters without the former members of `newcomer`'s process.
@@ -351,14 +316,5 @@ mod tests {
         assert!(is_heard(&world));
         world.pass_ms(1_000);
         assert!(!is_heard(&world));
-    }
-
-    #[test]
-    fn log_starts_are_needed_once_the_log_in_memory_is_half_full() {
-        let mut world = World::new(0);
-        let node = world.node(lineage(7, 2));
-        assert!(!Admission::needs_log_starts(&leader(&world, &node), false));
-        world.config.limits.log_memory_bytes = 0;
-        assert!(Admission::needs_log_starts(&leader(&world, &node), false));
     }
 }

@@ -2,7 +2,7 @@
 
 use raft::eraftpb::{Entry, Message, MessageType};
 
-use crate::ids::{GroupId, Level, Levels, LogIndex, MemberId, ProcessId, RunId, Time};
+use crate::ids::{GroupId, LogIndex, MemberId, ProcessId, RunId, Time};
 use crate::replica::config::{Limits, ReplicaConfig, Timing};
 use crate::replica::lineage::{Lineage, Member};
 use crate::replica::message::Standing;
@@ -13,8 +13,6 @@ use super::contacts::Contacts;
 use super::peers::Peers;
 use super::registry::Registry;
 use super::View;
-
-const LEVELS: Levels = Levels { min: Level(0), max: Level::LOG_STARTS };
 
 /// One of three voters, of which process 0 is designated. Every incarnation has the number 1.
 pub struct World {
@@ -74,7 +72,6 @@ impl World {
             learners: Vec::new(),
             former: None,
             members: None,
-            levels: LEVELS,
             partitions: Vec::new(),
             own_partitions: Vec::new(),
             designated: Some(ProcessId(0)),
@@ -115,7 +112,7 @@ impl World {
     }
 
     pub fn connect(&mut self, process: u16, standing: Standing) {
-        self.peers.up(ProcessId(process), RunId(1), LEVELS, self.now);
+        self.peers.up(ProcessId(process), RunId(1), self.now);
         self.peers.connected_mut(ProcessId(process)).unwrap().standing = Some(standing);
     }
 

@@ -1,6 +1,6 @@
 //! Builds the leader's view of the members, by which it judges changes of the member table.
 
-use crate::ids::{Files, Level, LogIndex, MemberId, ProcessId};
+use crate::ids::{Files, LogIndex, MemberId, ProcessId};
 use crate::replica::node::Node;
 use crate::types::assessment::{Assessment, StopRefusal};
 
@@ -69,7 +69,6 @@ fn member_health(leader: &Leader, assessment: &Assessment, process: ProcessId) -
         shortfall: assessed.and_then(|voter| voter.shortfall),
         is_drained: assessed.is_some_and(|voter| voter.is_drained),
         is_needed_for_links: assessment.can_stop(&[process]) == Err(StopRefusal::Links),
-        supports_table: view.config.levels.contains(Level::MEMBERS),
     };
     let Some(peer) = view.peers.get(process) else { return own };
     let matched = member.and_then(|id| node.progress(id)).map(|progress| progress.matched);
@@ -83,9 +82,6 @@ fn member_health(leader: &Leader, assessment: &Assessment, process: ProcessId) -
             leader.has_the_end(matched) && view.registry.is_covered_by(LogIndex(matched))
         }),
         is_witness: peer.report.is_some_and(|it| it.is_witness),
-        // A process that this one has never met is refused later if it lacks the level.
-        supports_table: node.level() >= Level::MEMBERS
-            || peer.levels.is_none_or(|levels| levels.contains(Level::MEMBERS)),
         ..own
     }
 }

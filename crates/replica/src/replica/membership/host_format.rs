@@ -1,30 +1,23 @@
 //! Which format the hosts of a shard may write.
 //!
-//! Reports alone would not keep out a process of an earlier release that returns later, so no format
-//! above 0 is written before the shard has committed [`Level::HOST_FORMATS`]. Every configured process
-//! counts, also one that Raft has not admitted yet, because it will have to read the logs.
+//! Every configured process counts, also one that Raft has not admitted yet, because it will have to
+//! read the logs.
 
 use super::peers::Peer;
 use super::registry::Exclusion;
 use super::view::{member_processes, View};
-use crate::ids::{Level, ProcessId};
+use crate::ids::ProcessId;
 use crate::replica::node::Node;
 use crate::types::status::{FormatObstacle, HostFormatStatus};
 
-const LEVEL: Level = Level::HOST_FORMATS;
-
 /// The lowest format among the members, and what keeps it below `declared`.
-pub fn lowest(view: &View, node: Option<&Node>, declared: u32) -> (u32, Option<FormatObstacle>) {
-    if !view.config.levels.know(LEVEL) {
-        return (0, Some(FormatObstacle::OwnLevel));
-    }
+fn lowest(view: &View, node: Option<&Node>, declared: u32) -> (u32, Option<FormatObstacle>) {
     // Such a process has forgotten its peers, and would find none with an older format.
     if matches!(view.exclusion, Some(Exclusion::Removed | Exclusion::Replaced)) {
         return (0, Some(FormatObstacle::Removed));
     }
-    let of_peer = |(process, peer): (ProcessId, &Peer)| match peer.levels {
+    let of_peer = |(process, peer): (ProcessId, &Peer)| match peer.last_run {
         None => (0, FormatObstacle::Unheard(process)),
-        Some(levels) if !levels.know(LEVEL) => (0, FormatObstacle::Level(process)),
         Some(_) => {
             let format = peer.declarations.format;
             (format, FormatObstacle::Format(process, format))
@@ -42,16 +35,7 @@ pub fn lowest(view: &View, node: Option<&Node>, declared: u32) -> (u32, Option<F
     }
 }
 
-/// `level` is the one that the shard has committed.
-pub fn status(
-    view: &View,
-    node: Option<&Node>,
-    declared: u32,
-    level: Option<Level>,
-) -> HostFormatStatus {
-    let (writable, obstacle) = match lowest(view, node, declared) {
-        (1.., _) if level < Some(LEVEL) => (0, Some(FormatObstacle::Uncommitted)),
-        lowest => lowest,
-    };
+pub fn status(view: &View, node: Option<&Node>, declared: u32) -> HostFormatStatus {
+    let (writable, obstacle) = lowest(view, node, declared);
     HostFormatStatus { declared, writable, obstacle }
 }

@@ -62,4 +62,4 @@ pub(super) mod table_choice;
 mod view;
 
 pub(super) use registry::Exclusion;
-pub(super) use view::{member_processes, Acquaintance, Leader, View};
+pub(super) use view::{Acquaintance, Leader, View};

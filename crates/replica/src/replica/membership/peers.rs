@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raft::eraftpb::MessageType;
 
-use crate::ids::{Files, Level, Levels, LogIndex, MemberId, ProcessId, RunId, Term, Time};
+use crate::ids::{Files, LogIndex, MemberId, ProcessId, RunId, Term, Time};
 
 use crate::replica::flow::FlowController;
 use crate::replica::lineage::Member;
@@ -62,8 +62,6 @@ pub struct Peer {
     /// When a message of its former run last came: until an election timeout later the process may be
     /// running twice.
     pub former_heard: Option<Time>,
-    /// What the run that was connected last speaks.
-    pub levels: Option<Levels>,
     /// From its last standing, which may have come on an earlier connection.
     pub declarations: Declarations,
     /// Those that the run that was connected last was started with.
@@ -76,8 +74,6 @@ pub struct Peer {
     pub link: LinkStatus,
     /// When a link to it was last closed because its bulk connections delivered nothing.
     pub stalled_at: Option<Time>,
-    /// The connected incarnation reads reports about disks.
-    pub reads_disk_reports: bool,
     /// Its own last report, if it has a disk and sends any.
     pub disk: Option<DiskReport>,
     /// When one of its messages was last refused, and why.
@@ -128,11 +124,6 @@ impl Peer {
     /// The table that it has sent as a member of `lineage`, or with `None` as an empty process.
     pub fn table_in(&self, lineage: Option<u64>) -> Option<&Arc<MemberTable>> {
         self.table.as_ref().filter(|(its, _)| *its == lineage).map(|(_, table)| table)
-    }
-
-    /// The incarnation that was connected last understands `level`.
-    pub fn knows(&self, level: Level) -> bool {
-        self.levels.is_some_and(|levels| levels.know(level))
     }
 
     fn link_without_connection(&self) -> LinkStatus {
@@ -245,7 +236,7 @@ impl Peers {
     }
 
     /// A connection to this run is up; everything known from a former connection is void.
-    pub fn up(&mut self, process: ProcessId, run: RunId, levels: Levels, now: Time) {
+    pub fn up(&mut self, process: ProcessId, run: RunId, now: Time) {
         if let Some(peer) = self.peers.get_mut(&process) {
             let former_heard = match peer.last_run {
                 Some(last) if last == run => peer.former_heard,
@@ -255,7 +246,6 @@ impl Peers {
                 run: Some(run),
                 last_run: Some(run),
                 last_member: peer.last_member.filter(|_| peer.last_run == Some(run)),
-                levels: Some(levels),
                 declarations: peer.declarations,
                 heard: Some(now),
                 former_heard,
@@ -274,7 +264,6 @@ impl Peers {
             *peer = Peer {
                 last_run: peer.last_run,
                 last_member: peer.standing.as_ref().map_or(peer.last_member, |its| its.member.as_ref().map(|(_, id)| *id)),
-                levels: peer.levels,
                 declarations: peer.declarations,
                 report: peer.report,
                 heard: peer.heard,

@@ -239,11 +239,7 @@ impl Registry {
     pub fn due_table(&self, view: &LeaderView) -> Option<MemberTable> {
         let table = self.table().filter(|_| self.is_idle(view))?;
         if !self.is_logged(view.inherited) {
-            return view
-                .members
-                .iter()
-                .all(|it| it.supports_table)
-                .then(|| taken_over(table, view));
+            return Some(taken_over(table, view));
         }
         let has_left = |it: &&MemberHealth| self.is_leaving(it.process) && !it.is_configured;
         let departure = view.members.iter().find(has_left).map(|it| table.without(it.process));

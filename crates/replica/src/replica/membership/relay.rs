@@ -1,6 +1,6 @@
 //! How a replica that does not lead answers a request for a membership change.
 
-use crate::ids::{Level, ProcessId};
+use crate::ids::ProcessId;
 use crate::replica::node::Node;
 use crate::types::members::{MemberRequest, Verdict};
 
@@ -26,13 +26,9 @@ pub fn route(
             "this replica no longer belongs to the shard; run the command on another member"
                 .to_owned(),
         ),
-        (Some(_), Some(link)) if link.knows(Level::MEMBERS) => {
+        (Some(_), Some(_)) => {
             return (view.registry.relayed_verdict(request.id, &request.change), leader);
         }
-        (Some(leader), Some(_)) => Verdict::Refused(format!(
-            "{} does not support membership commands; upgrade it, or raise its raft.level_max",
-            leader.name()
-        )),
         (Some(_), None) => pending("a connection to the leader"),
         _ if view.registry.is_leaving(view.config.me) => {
             pending("news of the shard, which may have removed this replica already")

@@ -32,8 +32,6 @@ pub struct MemberHealth {
     pub is_drained: bool,
     /// Without it, the other voters would lack a link that they need.
     pub is_needed_for_links: bool,
-    /// False if it was last seen with a release or a `raft.level_max` that has no member table.
-    pub supports_table: bool,
 }
 
 /// What a voter does for the shard. Each level includes the ones before it.
@@ -87,15 +85,6 @@ pub fn check(
     health: &[MemberHealth],
 ) -> Result<(), String> {
     let Some(target) = next.named(change.name()) else { return Ok(()) };
-    // A dead process that is replaced or removed will not come back with its old release.
-    let is_outdated =
-        |it: &MemberHealth| !it.supports_table && (it.process != target.id || it.is_reachable);
-    if let Some(member) = find(next, health, is_outdated) {
-        return Err(format!(
-            "{} does not support membership commands; upgrade it, or raise its raft.level_max",
-            member.name
-        ));
-    }
     // The voters that remain must be as good as the one that goes. A sick voter can therefore be
     // replaced even if another is sick too, and a sound one cannot.
     let lost = health.iter().find(|it| it.process == target.id).map(MemberHealth::service);
@@ -115,13 +104,7 @@ pub fn check(
             StopRefusal::Links
         )),
         MemberChange::Update(..) => check_absence(next, target, health, true, is_healthy),
-        MemberChange::Remove(_) => {
-            // Raising the level disconnects an earlier release before its removal has been committed.
-            if health.iter().any(|it| it.process == target.id && !it.supports_table) {
-                check_absence(next, target, health, true, is_healthy)?;
-            }
-            check_absence(next, target, health, false, is_healthy)
-        }
+        MemberChange::Remove(_) => check_absence(next, target, health, false, is_healthy),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::ids::{Level, Levels, LogIndex, MemberId, ProcessId, Time};
+use crate::ids::{LogIndex, MemberId, ProcessId, Time};
 use crate::replica::config::{ReplicaConfig, STANDING_MS};
 use crate::replica::lineage::Lineage;
 use crate::replica::message::Standing;
@@ -120,17 +120,6 @@ impl<'a> View<'a> {
         self.peers.get(process)?.member_in(lineage)
     }
 
-    /// Every member of `node`'s configuration supports `level`.
-    pub fn all_support(&self, node: &Node, level: Level) -> bool {
-        let supports = |levels: Levels| levels.contains(level);
-        // An absent process counts as what it was, because its next incarnation is no older.
-        let knows = |process: &ProcessId| match self.peers.get(*process) {
-            Some(peer) => peer.levels.is_some_and(supports),
-            None => supports(self.config.levels),
-        };
-        member_processes(node).iter().all(knows)
-    }
-
     /// The lowest limit among the members of `node`'s configuration.
     pub fn timestamp_limit(&self, node: &Node, limits: TimestampLimits) -> TimestampLimit {
         let own = TimestampLimit { timestamp: limits.own, process: self.config.me };
@@ -142,22 +131,10 @@ impl<'a> View<'a> {
         others.fold(own, |lowest, it| if it.timestamp < lowest.timestamp { it } else { lowest })
     }
 
-    /// Whether the host of a connected process has a watermark. `None` if it has not said so, as
-    /// with an earlier release.
+    /// Whether the host of a connected process has a watermark. `None` until it has said so.
     pub fn has_watermark(&self, process: ProcessId) -> Option<bool> {
         let peer = self.peers.get(process).filter(|peer| peer.run.is_some())?;
-        let is_told = peer.knows(Level::HOSTS) && self.config.levels.know(Level::HOSTS);
-        Some(peer.standing.as_ref().filter(|_| is_told)?.has_watermark)
-    }
-
-    /// Whether the shard is at `level`, or can be raised to it.
-    pub fn can_use(&self, node: &Node, level: Level) -> bool {
-        node.level() >= level || self.all_support(node, level)
-    }
-
-    /// No member can be given a log start yet, although all of them support it.
-    pub fn can_raise_the_level(&self, node: &Node) -> bool {
-        node.level() < Level::LOG_STARTS && self.all_support(node, Level::LOG_STARTS)
+        Some(peer.standing.as_ref()?.has_watermark)
     }
 }
 

@@ -797,20 +797,17 @@ impl Node {
         if is_stored { voters } else { 0 }
     }
 
-    /// A checkpoint at the committed entry of `start`. Below [`Level::LIGHT_CHECKPOINTS`] it repeats the later entries, and is
-    /// `None` if they exceed `bytes_max`.
-    pub fn checkpoint(&mut self, start: LogStart, bytes_max: usize) -> Option<Write> {
+    /// A checkpoint at the committed entry of `start`.
+    pub fn checkpoint(&mut self, start: LogStart) -> Option<Write> {
         let log = self.log();
         if self.commit_index() < start.index || log.term(start.index.0) != Ok(start.term.0) {
             return None;
         }
-        let rewrites = start.level < Level::LIGHT_CHECKPOINTS;
-        let entries = if rewrites { log.tail_behind(start.index.0, bytes_max)? } else { Vec::new() };
         let mut hard_state = log.hard_state().clone();
         hard_state.commit = hard_state.commit.max(start.index.0);
         self.last_write += 1;
         let (id, hard_state, checkpoint) = (self.last_write, Some(hard_state), Some(Box::new(start)));
-        Some(Write { id, checkpoint, hard_state, entries, must_sync: rewrites, ..Write::default() })
+        Some(Write { id, checkpoint, hard_state, ..Write::default() })
     }
 
     /// The log begins behind `index` from now on, where there is a checkpoint.

@@ -58,10 +58,7 @@ impl View {
             PeerMessage::Promise(_, None) | PeerMessage::Accepted(_) | PeerMessage::Raft(..) => {
                 Ok(())
             }
-            PeerMessage::CutOff { reason, .. } if reason.len() > REASON_BYTES_MAX => {
-                Err("a reason that is too long")
-            }
-            PeerMessage::CutOff { .. } | PeerMessage::Restore(_) => Ok(()),
+            PeerMessage::Restore(_) => Ok(()),
             PeerMessage::Snapshot(..)
             | PeerMessage::Entries(..)
             | PeerMessage::Members(_)

@@ -1,6 +1,6 @@
 //! Carries requests for a read index to the leader, which may be this replica, and its answers back.
 
-use crate::ids::{Level, ProcessId, Time};
+use crate::ids::{ProcessId, Time};
 use crate::replica::membership::peers::Peers;
 use crate::replica::membership::View;
 use crate::replica::message::PeerMessage;
@@ -97,13 +97,8 @@ impl Exchange<'_> {
 
 /// Why no read can succeed on this replica now. `expects_load`: a snapshot will replace the
 /// database without help from the operator.
-pub fn obstacle(
-    node: Option<&Node>,
-    database: DatabaseState,
-    expects_load: bool,
-    view: &View,
-) -> Option<Obstacle> {
-    if let Some(error) = index_obstacle(node, view) {
+pub fn obstacle(database: DatabaseState, expects_load: bool, view: &View) -> Option<Obstacle> {
+    if let Some(error) = index_obstacle(view) {
         return Some(Obstacle::Lasting(error));
     }
     let error = match database {
@@ -117,12 +112,10 @@ pub fn obstacle(
 }
 
 /// Why this replica cannot even obtain a read index.
-pub fn index_obstacle(node: Option<&Node>, view: &View) -> Option<ReadError> {
-    let leader = node.and_then(|node| view.peers.get(view.peers.leader_of(node)?));
-    let has_old_leader = leader.is_some_and(|it| it.run.is_some() && !it.knows(Level::READS));
+pub fn index_obstacle(view: &View) -> Option<ReadError> {
     match () {
         () if view.is_leaving => Some(ReadError::ShuttingDown),
         () if view.exclusion.is_some() => Some(ReadError::Excluded),
-        () => has_old_leader.then_some(ReadError::OldLeader),
+        () => None,
     }
 }

@@ -5,7 +5,7 @@
 
 use raft::eraftpb::{Message, MessageType};
 
-use crate::ids::{Level, LogIndex, MemberId, ProcessId, Time};
+use crate::ids::{LogIndex, MemberId, ProcessId, Time};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::disk::is_control;
 use crate::replica::flow::WindowBounds;
@@ -40,10 +40,7 @@ pub fn tick(
             .filter(|_| leads && peer.progress.is_catching_up())
             .map_or(0, |ms| ms * 1_000);
         peer.flow.tick(peer.link.min_round_trip_us.max(answered_us), now);
-        // Earlier releases end a transfer that exceeds their fixed window.
-        if peer.knows(Level::SNAPSHOTS) {
-            set_snapshot_window(process, peer.flow.snapshot_window(bounds));
-        }
+        set_snapshot_window(process, peer.flow.snapshot_window(bounds));
         if !leads {
             peer.flow.forget_from(LogIndex(0));
         } else if config.voters.contains(&process) {

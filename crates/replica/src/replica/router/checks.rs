@@ -5,7 +5,6 @@ use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::control::Control;
 use crate::replica::digest::{self, Action, Checks, Local, View};
 use crate::replica::host::{DatabaseChange, Participation};
-use crate::replica::levels::Use;
 use crate::replica::logs::dispatcher::Pass;
 use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
@@ -57,9 +56,9 @@ impl Replica {
         self.policy().doubt().has_database_in_doubt() && self.has_database()
     }
 
-    /// Whether the shard is at the level at which snapshots and log starts carry the findings.
+    /// Stored logs below that level have findings that no snapshot or log start carries.
     pub(super) fn records_origins(&self) -> bool {
-        self.has_level(Level::ORIGINS)
+        self.level() >= Some(Level::ORIGINS)
     }
 
     /// Call this after anything that may have changed the sum of the findings.
@@ -80,8 +79,7 @@ impl Replica {
                 && self.host.is_announced()
                 && !self.transfer.is_active()
                 && !is_adopting,
-            refusal: self.check_refusal(leader),
-            records_origins: self.records_origins(),
+            refusal: self.check_refusal(),
             is_save_due: snapshots.is_leader() && policy.is_save_due(&snapshots),
             applied: snapshots.applied,
             // The release of held logs must not look like a lag, which would cancel the pause.
@@ -91,19 +89,10 @@ impl Replica {
         }
     }
 
-    fn check_refusal(&self, leader: Option<ProcessId>) -> Option<&'static str> {
-        let level = Level::WATERMARK;
-        let is_supported = match self.node().filter(|node| node.is_leader()) {
-            Some(node) => self.view().can_use(node, level),
-            None => leader.and_then(|it| self.peers.get(it)).is_none_or(|it| it.knows(level)),
-        };
+    fn check_refusal(&self) -> Option<&'static str> {
         Some(match () {
             _ if !self.host.has_digest() => "the host has no digest callback",
             _ if !self.takes_part() => "the process is shutting down or has left the shard",
-            _ if !is_supported || !self.config.levels.know(level) => {
-                "a check needs level 7 on every member; start and upgrade all replicas, and remove \
-                 raft.level_max"
-            }
             _ => return None,
         })
     }
@@ -140,9 +129,8 @@ impl Replica {
     fn run_check_action(&mut self, action: Action) {
         match action {
             Action::Send(to, message) => {
-                let peer = self.peers.get(to).filter(|peer| peer.run.is_some());
-                let understands = peer.is_some_and(|peer| peer.knows(Level::WATERMARK));
-                if let Some(lineage) = self.lineage_id().filter(|_| understands) {
+                let is_connected = self.peers.get(to).is_some_and(|peer| peer.run.is_some());
+                if let Some(lineage) = self.lineage_id().filter(|_| is_connected) {
                     self.send(to, PeerMessage::Check(lineage, Box::new(message)));
                 }
             }
@@ -154,11 +142,7 @@ impl Replica {
                     self.out.deliveries.extend(self.config.partitions.iter().map(item));
                 }
             }
-            Action::ProposeCheck(number) => {
-                let raise = self.level_entry(Use::Check);
-                let controls: Vec<_> = raise.into_iter().chain([Control::Check(number)]).collect();
-                self.propose_for_check(&controls);
-            }
+            Action::ProposeCheck(number) => self.propose_for_check(&[Control::Check(number)]),
             Action::ProposeFindings(findings) => {
                 if findings.iter().any(|it| matches!(it, Finding::Different(..))) {
                     self.reach(Milestone::DigestsDiffer);
@@ -183,7 +167,7 @@ impl Replica {
         lineage: u64,
         message: CheckMessage,
     ) {
-        if self.lineage_id() == Some(lineage) && self.config.levels.know(Level::WATERMARK) {
+        if self.lineage_id() == Some(lineage) {
             if let CheckMessage::Request(id) = message {
                 self.note_check_request(from, id);
             }
@@ -216,14 +200,14 @@ impl Replica {
             Finding::Outvoted(_, process) if !self.records_origins() => {
                 if pass == Pass::Commit {
                     let difference = Finding::Different(entry, self.checks.history().exempt());
-                    self.checks.finding_applied(difference, entry, self.clock.moment());
+                    self.checks.finding_applied(difference, entry);
                 }
                 Finding::Outvoted(entry, process)
             }
             finding => finding,
         };
         if pass == Pass::Commit {
-            self.checks.finding_applied(finding, entry, self.clock.moment());
+            self.checks.finding_applied(finding, entry);
             self.follow_findings();
         }
         if self.dispatcher.streams().is_complete() {

@@ -1,26 +1,34 @@
 //! The one path of control entries: how they are proposed, and what they do when they are applied.
 
 use super::Replica;
-use crate::ids::LogIndex;
+use crate::ids::{Level, LogIndex};
 use crate::replica::control::Control;
-use crate::replica::levels;
 use crate::replica::logs::dispatcher::Pass;
+use crate::replica::output::Event;
 use crate::replica::payload::encode_control;
 
 impl Replica {
-    /// Proposes `controls`, after an entry that raises the level if they need one. Returns the index
-    /// of the last entry, or `None` if a member lacks that level or raft-rs drops the proposal.
+    /// Proposes `controls`. Returns the index of the last entry, or `None` if raft-rs drops them.
     pub(super) fn propose_controls(&mut self, controls: &[Control]) -> Option<LogIndex> {
-        let level = controls.iter().map(Control::level).max()?;
-        // A change of members has its own rule, because it may remove a member that is never heard.
-        let is_checked = matches!(controls, [Control::Members(_)]);
-        if !is_checked && !self.view().can_use(self.node()?, level) {
-            return None;
-        }
         let (origin, node) = (self.config.origin(), self.phase.node_mut()?);
-        let raise = levels::entry_before(controls, node.level());
-        node.propose(raise.iter().chain(controls).map(|it| encode_control(origin, &it.encode())))?;
+        node.propose(controls.iter().map(|it| encode_control(origin, &it.encode())))?;
         Some(node.last_index())
+    }
+
+    /// A shard that is new, restored or upgraded may be at a lower level. The entry that raises it
+    /// directly follows the first of the term, so that every later one is read by today's rules.
+    pub(super) fn raise_level(&mut self) {
+        if self.level() < Some(Level::CURRENT) {
+            self.propose_once(Control::Level(Level::CURRENT));
+        }
+    }
+
+    /// A stored entry may name a lower level than the shard has.
+    pub(super) fn apply_level(&mut self, level: Level) {
+        if let Some(node) = self.phase.node_mut() {
+            node.raise_level(level);
+            self.out.events.push(Event::Level(node.level()));
+        }
     }
 
     /// The same for an entry that is asked for on every tick until it has been applied.
@@ -47,8 +55,8 @@ impl Replica {
             (Prefer(request), Pass::Commit) => self.apply_transfer_request(*request),
             (Check(number), Pass::Commit) => self.apply_check(*number),
             (Members(table), Pass::Commit) => self.apply_member_table(table, index),
-            (Level(level), Pass::Commit) => self.apply_level(*level),
-            (Prefer(_) | Check(_) | Members(_) | Level(_), Pass::Replay) | (Void, _) => {}
+            (Control::Level(level), Pass::Commit) => self.apply_level(*level),
+            (Prefer(_) | Check(_) | Members(_) | Control::Level(_), Pass::Replay) | (Void, _) => {}
         }
     }
 }

@@ -32,8 +32,7 @@ impl Replica {
     }
 
     /// What the other side of an inquiry has sent. `from` need not be a peer.
-    pub fn introduced(&mut self, from: ProcessId, mut introduction: Introduction) {
-        introduction.history.take_if(|_| !self.shares_observations());
+    pub fn introduced(&mut self, from: ProcessId, introduction: Introduction) {
         let Introduction { standing, table, .. } = introduction.clone();
         if let Some(Err(why)) = standing.member.as_ref().map(|(its, _)| validation::lineage(its)) {
             return self.refuse_message(from, why);

@@ -18,14 +18,6 @@ impl Replica {
         self.budget.set_space(readings.space);
     }
 
-    /// After [`Replica::peer_up`]: that incarnation reads reports about disks.
-    pub fn peer_reads_disk_reports(&mut self, peer: ProcessId) {
-        if let Some(peer) = self.peers.connected_mut(peer) {
-            peer.reads_disk_reports = true;
-        }
-        self.send_disk_report(peer);
-    }
-
     /// The free space that the storage should provide.
     pub fn space_demand(&self) -> SpaceDemand {
         SpaceDemand {
@@ -147,7 +139,7 @@ impl Replica {
     }
 
     pub(super) fn send_disk_report(&mut self, to: ProcessId) {
-        if self.config.durable && self.peers.get(to).is_some_and(|it| it.reads_disk_reports) {
+        if self.config.durable && self.peers.get(to).is_some_and(|it| it.run.is_some()) {
             self.send(to, PeerMessage::Disk(self.judgement.report()));
         }
     }

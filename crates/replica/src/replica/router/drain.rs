@@ -58,9 +58,8 @@ impl Replica {
     }
 
     fn is_granted(&self, number: u64) -> bool {
-        // A process without a seat is no voter, and an earlier release leaves it to the command.
-        let Some(node) = self.node().filter(|_| self.shares_observations() && !self.is_excluded())
-        else {
+        // A process without a seat is no voter.
+        let Some(node) = self.node().filter(|_| !self.is_excluded()) else {
             return true;
         };
         if let Some(followers) = self.followers() {

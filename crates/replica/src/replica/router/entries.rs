@@ -70,7 +70,7 @@ impl Replica {
 
     fn may_answer(&self, to: ProcessId) -> bool {
         self.peers.get(to).is_some_and(|peer| {
-            peer.flow.answered_batches() < snapshot::batches_per_answer(peer.levels)
+            peer.flow.answered_batches() < snapshot::ANSWER_MAX
                 && peer.flow.may_answer(self.config.limits.window_bounds())
         })
     }

@@ -7,7 +7,6 @@ use crate::replica::control::Control;
 use crate::replica::host::{
     Action, Claims, Host, Impediments, Overflow, OwnTerm, Retirement, Stop, View,
 };
-use crate::replica::levels::Use;
 use crate::replica::lineage::Lineage;
 use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
@@ -74,8 +73,7 @@ impl Replica {
     /// Which format the host may write. `None` if it has declared none.
     pub fn host_format(&self) -> Option<HostFormatStatus> {
         let declared = self.host.format();
-        (declared > 0)
-            .then(|| host_format::status(&self.view(), self.node(), declared, self.level()))
+        (declared > 0).then(|| host_format::status(&self.view(), self.node(), declared))
     }
 
     /// Takes a result of the notifier.
@@ -224,11 +222,6 @@ impl Replica {
         // The stop of an announced host has to follow its queued logs, so it is proposed later.
         if !self.host.is_announced() {
             self.propose_stop();
-        }
-        // A takeover raises the level itself. Any other host could be saved before the next tick.
-        if !self.host.uses_watermark() {
-            self.raise_level(Use::EarlyLogStarts);
-            self.raise_level(Use::LiveScans);
         }
         let is_shutting_down = self.incarnation.is_shutting_down;
         if let Some(is_throttled) = self.host.throttle(&self.dispatcher, is_shutting_down) {

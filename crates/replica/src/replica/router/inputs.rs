@@ -3,11 +3,8 @@
 use raft::eraftpb::{Entry, Message, MessageType};
 
 use super::{shard_view, Replica};
-use crate::ids::{
-    Files, Levels, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time,
-};
+use crate::ids::{Files, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time};
 use crate::replica::bootstrap::{self, Bootstrap};
-use crate::replica::host::RaftView;
 use crate::replica::message::{PeerMessage, Report};
 use crate::replica::milestone::Milestone;
 use crate::replica::node::{validation, Node};
@@ -175,7 +172,7 @@ impl Replica {
     // Links.
 
     /// A link to this incarnation of `peer` is up. It replaces any earlier one.
-    pub fn peer_up(&mut self, peer: ProcessId, run: RunId, levels: Levels) {
+    pub fn peer_up(&mut self, peer: ProcessId, run: RunId) {
         self.clock.mark_active();
         let last_run = self.peers.get(peer).and_then(|peer| peer.last_run);
         if last_run == Some(run) {
@@ -183,7 +180,7 @@ impl Replica {
         }
         self.with_snapshots(|snapshots, _, view| snapshots.peer_disconnected(peer, view));
         self.contacts.link_up(peer);
-        self.peers.up(peer, run, levels, self.clock.last_tick());
+        self.peers.up(peer, run, self.clock.last_tick());
         if last_run.is_some_and(|last| last != run) {
             // It may have lost acknowledged entries, if it runs from an old copy of its directory.
             self.with_node(|node| {
@@ -195,6 +192,7 @@ impl Replica {
         // The table goes first, so that a peer with stale files counts the right voters.
         self.send_member_table(peer);
         self.send(peer, PeerMessage::Standing(self.standing()));
+        self.send_disk_report(peer);
     }
 
     /// After [`Replica::peer_up`]: that incarnation was started with these files.
@@ -283,9 +281,6 @@ impl Replica {
             PeerMessage::Disk(report) => peer.disk = Some(report),
             PeerMessage::Prefer(request) => self.propose_transfer_request(request),
             PeerMessage::Welcome(lineage, id) => self.on_welcome(from, lineage, id),
-            PeerMessage::CutOff { lineage, term, reason } => {
-                self.on_cut_off(from, lineage, term, &reason);
-            }
             PeerMessage::Restore(lineage) => self.on_restore(from, lineage),
             PeerMessage::AskFitness(theirs) => self.on_survey(from, theirs),
             PeerMessage::Fitness(theirs) => self.on_survey_answer(from, theirs),
@@ -391,24 +386,6 @@ impl Replica {
         if self.leader_process() == Some(from) {
             self.retention.heard_from_leader(report.droppable);
         }
-    }
-
-    /// A leader of an earlier release has stopped replicating to this process.
-    fn on_cut_off(&mut self, by: ProcessId, lineage: u64, term: Term, reason: &str) {
-        // A deposed leader cannot speak for the current one.
-        let is_current = |node: &Node| node.lineage().id == lineage && term >= node.term();
-        if !self.node().is_none_or(is_current) {
-            return;
-        }
-        let text = format!(
-            "the leader, {by}, runs an earlier release and does not replicate to this process; \
-             replication resumes once an upgraded process leads: {reason}"
-        );
-        self.remind("cut off", "", Severity::Error, text);
-        // This ends a suspended leadership.
-        self.with_host(|host, view| {
-            host.observe_role(RaftView::Following { leader: Some(by) }, view)
-        });
     }
 
     pub(super) fn refuse_message(&mut self, from: ProcessId, why: &str) {

@@ -76,7 +76,9 @@ impl Replica {
                     self.histories.term_appended(TermStart::new(node.term(), first, leader));
                     leading
                 });
-                RaftView::Leading { since: leading.first_index() }
+                let since = leading.first_index();
+                self.raise_level();
+                RaftView::Leading { since }
             }
             Phase::Member(node) if node.leader().is_some() => {
                 RaftView::Following { leader: self.leader_process() }

@@ -3,7 +3,7 @@
 use rand::Rng as _;
 
 use super::{shard_view, Replica};
-use crate::ids::{Level, MemberId, ProcessId};
+use crate::ids::{MemberId, ProcessId};
 use crate::replica::bootstrap::{
     self, nodes, notices, Bootstrap, Histories, Hold, Progress, Seniority, Survivor,
 };
@@ -191,13 +191,9 @@ impl Replica {
         let Some(peer) = self.peers.connected_mut(from) else { return };
         let is_first = peer.standing.replace(standing.clone()).is_none();
         peer.declarations = Declarations::of(&standing);
-        let awaits_table = is_first && !peer.knows(Level::DETAILS);
         peer.standing_heard = self.clock.last_tick();
         if let Some(node) = self.phase.node().filter(|_| is_first) {
             self.election.member_connected(node.term(), self.clock.last_tick());
-        }
-        if awaits_table && self.node().is_none() {
-            self.send_member_table(from);
         }
         self.contacts.forget(from, standing.address());
         self.compare_lineages(from, &standing);

@@ -62,7 +62,7 @@ impl Replica {
             term: self.node().map_or(0, |it| it.term().0),
             leader: self.leader_process().map(name),
             voters: self.config.voters.iter().copied().map(name).collect(),
-            hears: None,
+            hears: Vec::new(),
         };
         let due = self.shard_links.take_due(own, self.now());
         self.out.cluster_heartbeats.extend(due);
@@ -118,7 +118,7 @@ impl Replica {
     pub(super) fn reaches_own_region(&self, voter: ProcessId, name: &str, quorum: usize) -> bool {
         let links = match self.peers.get(voter) {
             Some(peer) => peer.observations().map(|it| &it.links),
-            None => self.shares_observations().then_some(&self.link_report),
+            None => Some(&self.link_report),
         };
         links.is_none_or(|links| {
             let is_linked = |shard| links.is_linked_to(shard, Some(name));

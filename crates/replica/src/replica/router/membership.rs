@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use super::{shard_view, Replica};
-use crate::ids::{Level, LogIndex, ProcessId};
+use crate::ids::{LogIndex, ProcessId};
 use crate::replica::bootstrap::Bootstrap;
 use crate::replica::control::Control;
 use crate::replica::leader::Lag;
-use crate::replica::levels::Use;
 use crate::replica::membership::admission::{self, Admission, Change};
 use crate::replica::membership::contacts::Contacts;
 use crate::replica::membership::listing::{self, Listing};
@@ -140,8 +139,7 @@ impl Replica {
     pub(super) fn follow_table_of(&mut self, leader: ProcessId, lineage: u64) -> bool {
         let Some(peer) = self.peers.get(leader) else { return true };
         let table = table_choice::table_of_member(peer.table_in(Some(lineage)), &self.view());
-        let is_answered = peer.knows(Level::DETAILS) && self.config.levels.know(Level::DETAILS);
-        let is_missing = table.is_none() && self.registry.first().is_some() && is_answered;
+        let is_missing = table.is_none() && self.registry.first().is_some();
         if is_missing {
             self.send_member_table(leader);
         } else {
@@ -185,17 +183,12 @@ impl Replica {
     /// A member sends the table of its lineage. An empty process sends only the one with which it
     /// was started, so that empty processes agree on the voters.
     pub(super) fn send_member_table(&mut self, to: ProcessId) {
-        let Some(peer) = self.peers.get(to).filter(|peer| peer.knows(Level::MEMBERS)) else {
-            return;
-        };
-        let is_recent = peer.knows(Level::DETAILS);
+        let Some(peer) = self.peers.get(to).filter(|peer| peer.last_run.is_some()) else { return };
         let table = if self.node().is_some() {
             // A peer that has another table cannot derive the seed from its files.
-            self.registry.current().filter(|it| !it.is_seed() || is_recent && peer.table.is_some())
+            self.registry.current().filter(|it| !it.is_seed() || peer.table.is_some())
         } else {
-            // A member of an earlier release would adopt it, whatever lineage it is from.
-            let is_safe = is_recent || peer.is_unformed() || self.config.start.proposes_table;
-            self.registry.first().filter(|it| !it.is_seed() && is_safe)
+            self.registry.first().filter(|it| !it.is_seed())
         };
         if let Some(table) = table {
             let message = MemberMessage::Table(self.lineage_id(), table.clone());
@@ -309,8 +302,6 @@ impl Replica {
         for (process, welcome) in welcomes.unwrap_or_default() {
             self.send_at_most_every(WELCOME_REPEAT_MS, process, welcome);
         }
-        self.raise_level(Use::LogStarts);
-        self.explain_held_back_admission();
         self.offer_log_starts();
         self.pace_for_learner();
         let table = self.leader_view_for_work().and_then(|view| self.registry.due_table(&view));
@@ -348,18 +339,6 @@ impl Replica {
         }
     }
 
-    fn explain_held_back_admission(&mut self) {
-        if let Some(process) =
-            self.as_leader().and_then(|(leader, _)| Admission::held_back(&leader))
-        {
-            let text = format!(
-                "{process} cannot be admitted yet: the log has been compacted, and a member does \
-                 not support log starts; upgrade all replicas, and remove raft.level_max"
-            );
-            self.remind("level", "", Severity::Warning, text);
-        }
-    }
-
     fn offer_log_starts(&mut self) {
         let can_recover = |it| self.snapshots.sources().get(it).is_some_and(serves_snapshot);
         let rebuilt = self.follower_to_rebuild();
@@ -381,7 +360,6 @@ impl Replica {
             }
         }
         node.offer_start(start, members);
-        self.checks.log_start_sent();
         if let Some(process) = rebuilt {
             let text = format!(
                 "rebuilding {process} from a snapshot, because its disk has no space for the logs \

@@ -4,7 +4,6 @@ use super::{shard_view, Replica};
 use crate::ids::LogIndex;
 use crate::replica::logs::history::{self, Retained};
 use crate::replica::logs::memory::Usage;
-use crate::replica::logs::retention::Rule;
 use crate::replica::logs::trimming::OwnNeeds;
 use crate::replica::output::{Severity, WaitsFor};
 
@@ -44,12 +43,12 @@ impl Replica {
             || self.compactor.is_nearly_full() && self.compactor.is_enabled(self.policy());
         let is_full = is_full && followers.may_give_up_slow_member();
         let mut others = followers.standpoints();
-        let rule = Rule::of(node, &mut others, &followers.view);
+        let patience_ms = self.config.timing.slow_member_ms;
         let has_committed_reserve = !self.dispatcher.memory(Some(node)).has_reserve()
             && node.commit_index() == node.last_index();
         self.retention.probe(&mut others, is_on_disk || has_committed_reserve);
         let (own, now) = (self.dispatcher.held_index(), self.now());
-        let abandoned = self.retention.decide(own, &others, gone, is_full, rule, now);
+        let abandoned = self.retention.decide(own, &others, gone, is_full, patience_ms, now);
         // With the log on disk, that member loses nothing.
         if let Some(member) = abandoned.filter(|_| !is_on_disk) {
             let text = format!(
@@ -146,8 +145,7 @@ impl Replica {
         let (policy, snapshots, view) = (self.policy(), self.snapshot_view(), self.view());
         let kept_after = if node.log().has_older() {
             snapshots.cursor
-        } else if self.trimmer.can_all_load(node, &self.peers) && policy.can_replace_log(&snapshots)
-        {
+        } else if self.trimmer.can_all_load(&self.peers) && policy.can_replace_log(&snapshots) {
             policy.retained(&snapshots).desired
         } else {
             return None;

@@ -4,7 +4,6 @@
 //! - `inputs.rs`: time, links, messages and submissions
 //! - `turn.rs`: [`Replica::advance`], which runs raft-rs and applies the committed entries
 //! - `control.rs`: proposes and applies the control entries
-//! - `levels.rs`: what the leader needs a level for
 //! - `memory.rs`: which entries leave memory, and when
 //! - `pressure.rs`: the pace of the proposals, and what the intakes may accept
 //! - `leadership.rs`: elections, leadership transfer and changes of role
@@ -52,7 +51,6 @@ mod histories;
 mod host;
 mod inputs;
 mod leadership;
-mod levels;
 mod lineage;
 mod links;
 mod membership;
@@ -89,7 +87,7 @@ use super::logs::outbox::Outbox;
 use super::logs::retention::Retention;
 use super::logs::trimming::Trimmer;
 use super::membership::contacts::Contacts;
-use super::membership::peers::{Peer, Peers};
+use super::membership::peers::Peers;
 use super::membership::registry::Registry;
 use super::membership::{Exclusion, View};
 use super::message::{LinkReport, Observations, PeerMessage, Standing};
@@ -100,7 +98,7 @@ use super::phase::Phase;
 use super::pressure::Pressure;
 use super::reads::Barriers;
 use super::replication::sync_schedule::SyncSchedule;
-use super::replication::{reports, Reporter};
+use super::replication::Reporter;
 use super::snapshot::{Compactor, Policy, Restart, Snapshots};
 use super::status::{self, WaitLog};
 use super::timing::callback_monitor::CallbackMonitor;
@@ -121,7 +119,6 @@ struct Incarnation {
     /// Why the member table has no place for it. Every message and submission asks, so it is cached.
     fence: Option<Exclusion>,
     has_forced_new_cluster: bool,
-    wants_compression: bool,
     /// The stored snapshot may be quicker than a replay. The first turn takes it.
     restart: Option<Restart>,
     /// Until then, another `mako-raft init` is a repetition of the last one.
@@ -221,7 +218,7 @@ impl Replica {
         let now = config.now;
         let all = processes(&config.voters, &config.learners, config.former.as_ref());
         let is_alone = all.len() == 1;
-        let observed = config.cluster.as_ref().filter(|_| config.levels.know(Level::OBSERVATIONS));
+        let observed = config.cluster.as_ref();
         let mut replica = Self {
             clock: Clock::new(now, config.timing.commit_wait_us),
             rng: SmallRng::seed_from_u64(config.seed),
@@ -296,7 +293,6 @@ impl Replica {
         if status.commit == status.last && cluster.as_ref().is_some_and(awaits_other) {
             status.stalls.clear();
         }
-        status.snapshot.advice = status.snapshot.advice.or_else(|| self.compaction_advice());
         Status {
             watermark,
             check: self.check_status(),
@@ -395,7 +391,7 @@ impl Replica {
             preferred_leader: self.preferred(),
             predecessor: self.trimmer.predecessor(),
             impediments: self.impediments(),
-            links: self.shares_observations().then_some(&self.link_report),
+            links: &self.link_report,
         })
     }
 
@@ -481,13 +477,11 @@ impl Replica {
         self.phase.node_mut().map(act);
     }
 
-    fn send(&mut self, to: ProcessId, mut message: PeerMessage) {
-        reports::downgrade(&mut message, self.peers.get(to));
+    fn send(&mut self, to: ProcessId, message: PeerMessage) {
         self.out.messages.push((to, message));
     }
 
     fn standing(&self) -> Standing {
-        let reports_format = self.config.levels.know(Level::HOST_FORMATS);
         Standing {
             member: self.identity.taken().cloned(),
             blank: self.is_blank(),
@@ -497,17 +491,13 @@ impl Replica {
             details: Some(self.details()),
             has_watermark: self.host.uses_watermark(),
             timestamp_limit: self.host.timestamp_limits().map(|it| it.own),
-            host_format: if reports_format { self.host.format() } else { 0 },
+            host_format: self.host.format(),
             observations: self.observations().map(Arc::new),
         }
     }
 
-    fn shares_observations(&self) -> bool {
-        self.config.levels.know(Level::OBSERVATIONS)
-    }
-
     fn observations(&self) -> Option<Observations> {
-        let node = self.node().filter(|_| self.shares_observations())?;
+        let node = self.node()?;
         // Until the new seat is on disk, the standing still names the former lineage.
         self.identity.taken().filter(|(lineage, _)| lineage.id == node.lineage().id)?;
         let grants = self.leading.iter().flat_map(|it| it.drain_grants.numbers());
@@ -523,10 +513,9 @@ impl Replica {
         })
     }
 
-    /// Only the observations have changed, which an earlier release is not told.
+    /// Only the observations have changed.
     fn announce_observations(&mut self) {
-        let is_told = |(_, peer): &(ProcessId, &Peer)| peer.knows(Level::OBSERVATIONS);
-        let peers: Vec<ProcessId> = self.peers.connected().filter(is_told).map(|it| it.0).collect();
+        let peers = self.peers.connected_processes();
         let standing = self.standing();
         for peer in peers.into_iter().filter(|_| standing.observations.is_some()) {
             self.send(peer, PeerMessage::Standing(standing.clone()));

@@ -83,8 +83,7 @@ impl Replica {
     /// The assessment from which a leader tells each voter whether it counts.
     pub(super) fn shared_assessment(&self) -> Option<Assessment> {
         let has_observed = self.leading.as_ref()?.led_ms(self.now()) >= OBSERVED_MS;
-        (has_observed && self.shares_observations())
-            .then(|| Some(self.followers()?.assessment()))?
+        self.followers().filter(|_| has_observed).map(|it| it.assessment())
     }
 
     /// Why this replica does not count.

@@ -1,7 +1,7 @@
 //! Routes the measured cost of a replay to the snapshots and the compaction.
 
 use super::Replica;
-use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot};
+use crate::ids::{LogIndex, PartitionId, ProcessId, Slot};
 use crate::replica::membership::peers::Peer;
 use crate::replica::output::Event;
 use crate::replica::snapshot::ReplayView;
@@ -28,12 +28,9 @@ impl Replica {
 
     /// Called on each tick of a member.
     pub(super) fn tick_replay(&mut self) {
-        let is_enabled = self.config.levels.know(Level::REPLAY_TIMES) && self.host.has_snapshots();
-        let saves_block = match self.host.database().save_mode() {
-            SaveMode::Captured => false,
-            SaveMode::LiveScan => !self.has_level(Level::WATERMARK),
-            _ => true,
-        };
+        let is_enabled = self.host.has_snapshots();
+        let saves_block =
+            !matches!(self.host.database().save_mode(), SaveMode::Captured | SaveMode::LiveScan);
         // A save waits for the logs before it, and a blocking one would add to the lag.
         let is_lagging = |(_, peer): &(ProcessId, &Peer)| {
             let is_slow = saves_block && peer.progress.delivery().is_lagging();
@@ -47,7 +44,7 @@ impl Replica {
                 && !self.histories.has_failed_load()
                 && !self.replay_meter.has_blocked_callback(),
             hears_all_voters: self.hears_voters_of_leader(),
-            schedules: self.schedules_replay_saves(),
+            schedules: self.leads(),
             saves_block,
             lagging: self.peers.connected().filter(is_lagging).map(|it| it.0).collect(),
         };
@@ -75,23 +72,12 @@ impl Replica {
     /// Every voter that the leader hears, and that could take a shortcut, advertises to this replica.
     fn hears_voters_of_leader(&self) -> bool {
         let is_known = |process: &ProcessId| {
-            let levels = self.peers.get(*process).and_then(|peer| peer.levels);
             *process == self.config.me
                 || !self.config.voters.contains(process)
-                || levels.is_some_and(|it| !it.know(Level::REPLAY_TIMES))
                 || self.snapshots.sources().get(*process).is_some()
         };
         let observations = self.leader_peer().and_then(|leader| leader.observations());
         observations.is_none_or(|its| its.links.heard.iter().all(is_known))
-    }
-
-    /// The leader schedules. If it runs an earlier release, the first upgraded replica does.
-    fn schedules_replay_saves(&self) -> bool {
-        let is_upgraded = |peer: &Peer| peer.knows(Level::REPLAY_TIMES);
-        let comes_first = |(process, peer)| self.config.me > process && is_upgraded(peer);
-        self.leads()
-            || self.leader_peer().is_some_and(|leader| !is_upgraded(leader))
-                && !self.peers.connected().any(comes_first)
     }
 
     /// No member lacks the entries up to here, however long it has been away. A follower cannot

@@ -3,11 +3,10 @@
 use raft::eraftpb::Entry;
 
 use super::Replica;
-use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot};
+use crate::ids::{LogIndex, PartitionId, ProcessId, Slot};
 use crate::replica::config::majority_of;
 use crate::replica::control::Control;
 use crate::replica::host::Host;
-use crate::replica::levels::Use;
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
@@ -15,7 +14,7 @@ use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
 use crate::replica::reads;
 use crate::replica::replication::windows;
-use crate::replica::snapshot::{self, Action, EarlierReleases, Laggard, Snapshots, View};
+use crate::replica::snapshot::{Action, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
 use crate::types::read::ReadError;
 use crate::types::snapshot::{
@@ -50,13 +49,6 @@ impl Replica {
     /// The reason why it cannot start.
     pub fn request_snapshot(&mut self, adopt: bool) -> Result<(), String> {
         self.policy().check_request(adopt, &self.snapshot_view())?;
-        if adopt && !self.all_support(Level::EPOCHS) {
-            return Err(format!(
-                "adoption needs {} on every member; start and upgrade all replicas, and remove \
-                 raft.level_max",
-                Level::EPOCHS
-            ));
-        }
         self.with_snapshots(|snapshots, host, view| snapshots.request_snapshot(host, adopt, view));
         Ok(())
     }
@@ -110,7 +102,7 @@ impl Replica {
     /// # Errors
     /// This replica cannot ask the leader.
     pub fn confirmed_commit(&self, request: u64) -> Result<Option<LogIndex>, ReadError> {
-        let obstacle = reads::index_obstacle(self.node(), &self.view());
+        let obstacle = reads::index_obstacle(&self.view());
         obstacle.map_or(Ok(self.barriers.probed_index(request)), Err)
     }
 
@@ -132,8 +124,7 @@ impl Replica {
 
     /// Whether a backup may meet timestamps or takeovers.
     pub fn has_timed_entries(&self) -> bool {
-        self.has_level(Level::WATERMARK) && self.host.uses_watermark()
-            || !self.dispatcher.committed().is_empty()
+        self.host.uses_watermark() || !self.dispatcher.committed().is_empty()
     }
 
     /// One batch of the committed entries of `lineage` that follow `after`.
@@ -226,11 +217,6 @@ impl Replica {
                 .filter(|_| node.is_some_and(|it| self.election.is_transfer(it.term()))),
             has_leader_with_database: self.has_leader_with_database(),
             is_only_candidate: impediments.is_only_candidate(),
-            earlier_releases: policy
-                .catalog
-                .candidate()
-                .map(|_| self.earlier_releases(leader))
-                .unwrap_or_default(),
             is_candidate_too_old: policy.catalog.candidate().is_some_and(|id| self.is_too_old(id)),
             peers: self.peers.all().count(),
             last_index: node.map_or(LogIndex(0), |node| node.last_index()),
@@ -270,7 +256,6 @@ impl Replica {
             checkpoint_progress: self
                 .compactor
                 .checkpoint_progress(policy, entries_after)
-                .filter(|_| self.config.levels.know(Level::LIGHT_CHECKPOINTS))
                 .filter(|_| !self.judgement.is_damaged()),
             is_short_of_space: self.space_wait().is_some(),
             is_nearly_full: self.compactor.is_nearly_full(),
@@ -344,7 +329,6 @@ impl Replica {
                 Action::SendGapEntries(to, entries) => self.send_gap_entries(to, entries),
                 Action::CloseOpenLogs => self.outbox.close_open_logs(),
                 Action::ProposeAdoption(id, holders) => self.propose_adoption(id, &holders),
-                Action::Propose(control) => self.propose_once(control),
             }
         }
     }
@@ -365,9 +349,7 @@ impl Replica {
             }
         }
         self.with_snapshots(|snapshots, host, view| match message {
-            PeerMessage::State(number, step) => {
-                snapshots.handle_step(host, from, number, step, view)
-            }
+            PeerMessage::State(number, step) => snapshots.handle_step(from, number, step, view),
             PeerMessage::Snapshot(lineage, message) if lineage == own => {
                 snapshots.handle_message(host, from, *message, view);
             }
@@ -402,14 +384,9 @@ impl Replica {
     /// Called on each tick of a member.
     pub(super) fn tick_snapshots(&mut self) {
         let Some(lineage) = self.lineage_id() else { return };
-        let (current, level2) = if self.host.uses_backlog() {
-            snapshot::partners(&self.peers, lineage, self.config.levels)
-        } else {
-            Default::default()
-        };
+        let members = self.peers.connected().filter(|(_, it)| it.member_in(lineage).is_some());
+        let partners = Vec::from_iter(members.filter(|_| self.host.uses_backlog()).map(|it| it.0));
         self.dispatcher.allow_retry();
-        self.snapshots.set_level_entry(self.level_entry(Use::SpeculativeSave));
-        self.tick_levels();
         let stalled = self.followers().map(|followers| {
             let laggards = followers.lacking(self.dispatcher.head().applied());
             let is_stalled =
@@ -417,7 +394,7 @@ impl Replica {
             laggards.iter().filter(is_stalled).map(|it| it.process).collect()
         });
         self.snapshots.set_stalled_peers(&self.host, stalled);
-        self.with_snapshots(|snapshots, _, view| snapshots.set_peers(&current, level2, view));
+        self.with_snapshots(|snapshots, _, view| snapshots.set_peers(&partners, view));
         self.compact_log();
         self.warn_of_unreported_files();
     }
@@ -466,21 +443,6 @@ impl Replica {
     }
 
     // Adoption.
-
-    fn earlier_releases(&self, leader: Option<ProcessId>) -> EarlierReleases {
-        let is_earlier = |it| self.peers.get(it).is_some_and(|peer| !peer.knows(Level::HOSTS));
-        if !self.config.levels.know(Level::HOSTS) || leader.is_some_and(is_earlier) {
-            EarlierReleases::Leader
-        } else if self
-            .peers
-            .all()
-            .any(|(process, peer)| peer.levels.is_some() && is_earlier(process))
-        {
-            EarlierReleases::Follower
-        } else {
-            EarlierReleases::None
-        }
-    }
 
     /// The peer has joined empty after a compaction. It reports a clean database until the log start
     /// shows it the gap.
@@ -578,36 +540,18 @@ impl Replica {
         })
     }
 
-    /// The first checkpoint is near, so the level that it needs should be raised.
-    pub(super) fn will_compact(&self) -> bool {
-        self.compactor.is_checkpoint_near(self.policy()) && self.takes_part()
-    }
-
-    /// If a long replay or an adoption has made a checkpoint due, returns how many bytes it may rewrite.
-    fn early_checkpoint(&self) -> Option<usize> {
-        let (policy, head, after) = (self.policy(), self.dispatcher.head(), self.entries_after());
-        let after_adoption =
-            self.compactor.checkpoint_after_adoption(policy, head.applied(), after);
-        after_adoption
-            .filter(|_| self.has_level(Level::LIGHT_CHECKPOINTS) && head.is_between_logs())
-            .or_else(|| self.compactor.early_checkpoint(policy, head.applied(), after))
-    }
-
+    /// A long replay or an adoption can make a checkpoint due early.
     pub(super) fn checkpoint_if_due(&mut self) {
-        let (policy, head) = (self.policy(), self.dispatcher.head());
-        let due = self.compactor.due_checkpoint(policy, head.applied(), || head.is_between_logs());
-        let Some(allowance) = due.or_else(|| self.early_checkpoint()).filter(|_| self.takes_part())
-        else {
-            return;
-        };
-        // Below that level, a checkpoint begins a segment, and the replica would stop without one.
-        if self.budget.is_exhausted() && !self.has_level(Level::LIGHT_CHECKPOINTS) {
-            return;
-        }
-        let allowance = (allowance as u64).min(self.budget.essential_bytes()) as usize;
-        if let (Some(start), Some(node)) = (self.log_start(), self.phase.node_mut()) {
-            let write = self.compactor.checkpoint(node, start, allowance);
-            self.out.writes.extend(write.inspect(|it| self.budget.write_issued(it)));
+        let (policy, head, compactor) = (self.policy(), self.dispatcher.head(), &self.compactor);
+        let (applied, after) = (head.applied(), self.entries_after());
+        let is_due = compactor.is_checkpoint_due(policy, applied, || head.is_between_logs())
+            || compactor.is_due_after_adoption(policy, applied, after) && head.is_between_logs()
+            || compactor.is_due_early(policy, applied, after);
+        if is_due
+            && self.takes_part()
+            && let (Some(start), Some(node)) = (self.log_start(), self.phase.node_mut())
+        {
+            self.out.writes.extend(self.compactor.checkpoint(node, start));
         }
     }
 

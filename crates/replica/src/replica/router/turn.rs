@@ -298,7 +298,7 @@ impl Replica {
     /// leader that knows no credit can only be stopped by discarding them.
     pub(super) fn discards_appends(&self) -> bool {
         let is_in_reserve = |node| {
-            reports::leader_takes_credit(node, &self.view())
+            reports::has_leader(node, &self.view())
                 && self.dispatcher.memory(Some(node)).has_reserve()
         };
         self.refuses_appends() && !self.node().is_some_and(is_in_reserve)
@@ -469,7 +469,7 @@ impl Replica {
 
     fn request_reads(&mut self) {
         let may_ask = match self.barriers.has_probe() {
-            true => reads::index_obstacle(self.node(), &self.view()).is_none(),
+            true => reads::index_obstacle(&self.view()).is_none(),
             false => !self.barriers.is_empty() && self.read_obstacle().is_none(),
         };
         let now = self.clock.moment();
@@ -495,8 +495,8 @@ impl Replica {
         let (database, expects_load) = (policy.database_state(&view), policy.expects_load(&view));
         if self.impediments().has(Impediment::AwaitsUndo) {
             // A read would see transactions that are about to be removed.
-            return reads::obstacle(self.node(), DatabaseState::Diverged, true, &self.view());
+            return reads::obstacle(DatabaseState::Diverged, true, &self.view());
         }
-        reads::obstacle(self.node(), database, expects_load, &self.view())
+        reads::obstacle(database, expects_load, &self.view())
     }
 }

@@ -9,24 +9,9 @@ use crate::ids::{LogIndex, ProcessId, Term, Time};
 use crate::types::snapshot::{SnapshotId, SnapshotMessage};
 
 use super::context::{Actions, View};
-use super::sources::EXPIRY_MS;
 
 /// An unanswered question is repeated at this interval.
 const REPEAT_MS: u64 = 500;
-
-/// A leader of an earlier release gives no answer, and may propose the adoption until the adopter's
-/// last advert has expired. The entry must then still arrive.
-const EARLIER_RELEASE_HOLD_MS: u64 = EXPIRY_MS + 2_000;
-
-/// Which processes were last of a release without withdrawals.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum EarlierReleases {
-    #[default]
-    None,
-    /// Some follower, which may be elected.
-    Follower,
-    Leader,
-}
 
 #[derive(Debug)]
 struct Withdrawal {
@@ -35,8 +20,6 @@ struct Withdrawal {
     asked: Option<(ProcessId, Time)>,
     /// The end of a leader's log, after that leader had learned of the withdrawal.
     log_end: Option<(Term, LogIndex)>,
-    /// Since when a leader has been known.
-    led_since: Time,
 }
 
 #[derive(Debug)]
@@ -90,8 +73,7 @@ impl CandidateHold {
             // An earlier incarnation may have supported a candidate that is found on disk.
             Some((_, Stage::Supported)) | None => {
                 self.withdrawals += 1;
-                let (number, led_since) = (self.withdrawals, view.now);
-                Withdrawal { number, asked: None, log_end: None, led_since }.poll(view, out)
+                Withdrawal { number: self.withdrawals, asked: None, log_end: None }.poll(view, out)
             }
         };
         self.stage = Some((id, stage));
@@ -110,20 +92,13 @@ impl CandidateHold {
 impl Withdrawal {
     fn poll(mut self, view: &View, out: &mut Actions) -> Stage {
         match view.leader {
-            None => self.led_since = view.now,
+            None => {}
             Some(_) if self.log_end.is_some() => {}
             Some(_) if view.is_leader() => self.log_end = Some((view.term, view.last_index)),
-            Some(_) if view.earlier_releases == EarlierReleases::Leader => {}
             Some(leader) => self.ask(leader, view, out),
         }
         let is_decided = self.log_end.is_some_and(|end| (view.applied_term, view.applied) >= end);
-        let has_waited = view.ms_since(self.led_since) >= EARLIER_RELEASE_HOLD_MS;
-        let is_released = match view.earlier_releases {
-            EarlierReleases::None => is_decided,
-            EarlierReleases::Follower => is_decided && has_waited,
-            EarlierReleases::Leader => has_waited,
-        };
-        if is_released {
+        if is_decided {
             Stage::Released
         } else {
             Stage::Withdrawn(self)

@@ -4,25 +4,16 @@
 //! doing. Any snapshot at or after a checkpoint then makes the log before it unnecessary. The newest
 //! checkpoint is used only if the disk is nearly full, so that a follower that was briefly away can
 //! still catch up from the log.
-//!
-//! Only below level 11 does a checkpoint rewrite the entries after its index.
 
 use crate::ids::LogIndex;
-use crate::replica::config::WINDOW_BYTES_MAX;
-
-/// The most that a checkpoint rewrites. It is postponed until the end of the log is closer. Under
-/// full load the log ends a window after the last applied entry, so a smaller limit would postpone
-/// it for ever.
-const REWRITE_BYTES_MAX: u64 = 2 * WINDOW_BYTES_MAX as u64;
 
 /// The checkpoints of the log on disk.
 #[derive(Debug, Default)]
 pub struct Compaction {
     /// In ascending order.
     checkpoints: Vec<LogIndex>,
-    /// The bytes on disk since the newest checkpoint, including those that it rewrote.
+    /// The bytes on disk since the newest checkpoint.
     log_bytes: u64,
-    rewritten_bytes: u64,
     /// `log_bytes` is out of date until the write with this id is on disk.
     last_write: u64,
     uses_newest: bool,
@@ -55,18 +46,12 @@ impl Compaction {
 
     /// The bytes appended since the newest checkpoint.
     pub fn growth(&self) -> u64 {
-        self.log_bytes.saturating_sub(self.rewritten_bytes)
+        self.log_bytes
     }
 
-    /// If a checkpoint at `index` is due, returns how many bytes it may rewrite.
-    pub fn checkpoint_allowance(&self, index: LogIndex, distance_bytes: u64) -> Option<usize> {
-        let is_due = self.growth() >= distance_bytes && self.checkpoints.last() < Some(&index);
-        is_due.then(|| (self.growth() / 2).min(REWRITE_BYTES_MAX) as usize)
-    }
-
-    pub fn add_checkpoint(&mut self, index: LogIndex, write: u64, rewritten_bytes: u64) {
+    pub fn add_checkpoint(&mut self, index: LogIndex, write: u64) {
         self.checkpoints.push(index);
-        (self.last_write, self.rewritten_bytes, self.log_bytes) = (write, rewritten_bytes, 0);
+        (self.last_write, self.log_bytes) = (write, 0);
     }
 
     /// A log start in the write with this id has replaced the whole log.

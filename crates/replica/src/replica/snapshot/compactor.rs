@@ -8,7 +8,7 @@
 //! For a host with its own files, a snapshot is a temporary copy that sets neither the distance nor
 //! the limit. An adoption brings the compaction forward, because a restart needs that copy until then.
 
-use crate::ids::{Level, LogIndex, PartitionId, Slot, Term};
+use crate::ids::{LogIndex, PartitionId, Slot, Term};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::disk::Slack;
 use crate::replica::log_start::{LogStart, StreamStart};
@@ -144,10 +144,8 @@ impl Compactor {
         let Some(stored) = policy.catalog.held().filter(|_| self.host_files.exist()) else {
             return false;
         };
-        // Below that level, no record makes a compaction durable.
         let is_past_adoption = || {
-            node.level() >= Level::LIGHT_CHECKPOINTS
-                && self.uncompacted_adoption(policy, after).is_none()
+            self.uncompacted_adoption(policy, after).is_none()
                 && node.has_written(self.last_compaction)
         };
         self.host_files.are_durable_through(&stored.manifest.start.streams, &self.own_partitions)
@@ -183,12 +181,6 @@ impl Compactor {
         need.filter(|_| self.follows_snapshots(policy))
     }
 
-    /// A long replay or an adoption will cause an early checkpoint.
-    pub fn has_early_checkpoints(&self, policy: Policy<'_>, entries_after: LogIndex) -> bool {
-        self.replay_mark > LogIndex(0) && self.follows_snapshots(policy)
-            || self.uncompacted_adoption(policy, entries_after).is_some()
-    }
-
     /// How much the log grows between two checkpoints.
     pub fn distance_bytes(&self, policy: Policy<'_>) -> u64 {
         let snapshot_bytes = if self.host_files.exist() { 0 } else { policy.catalog.bytes() };
@@ -204,66 +196,46 @@ impl Compactor {
         distance_bytes.min((capacity / DISTANCES_PER_DISK).max(slack.segment_bytes))
     }
 
-    pub fn is_checkpoint_near(&self, policy: Policy<'_>) -> bool {
-        self.is_enabled(policy) && self.checkpoints.growth() >= self.fitted(self.log_disk_bytes) / 2
-    }
-
-    /// If a checkpoint at `applied` is due, returns how many bytes it may rewrite.
-    pub fn due_checkpoint(
+    /// The log has grown enough for a checkpoint at `applied`.
+    pub fn is_checkpoint_due(
         &self,
         policy: Policy<'_>,
         applied: LogIndex,
         is_between_logs: impl FnOnce() -> bool,
-    ) -> Option<usize> {
-        let distance = self.distance_bytes(policy);
-        if self.checkpoints.growth() < distance || !self.is_enabled(policy) {
-            return None;
-        }
-        let allowance = self.checkpoints.checkpoint_allowance(applied, distance)?;
-        // After a restart, a host with its own files is given the logs from a checkpoint on.
-        (!self.host_files.exist() || is_between_logs()).then_some(allowance)
+    ) -> bool {
+        self.checkpoints.growth() >= self.distance_bytes(policy)
+            && self.is_enabled(policy)
+            && self.checkpoints.newest() < Some(applied)
+            // After a restart, a host with its own files is given the logs from a checkpoint on.
+            && (!self.host_files.exist() || is_between_logs())
     }
 
-    /// The same for an early checkpoint, which follows the snapshot so that it causes no need for one.
-    pub fn early_checkpoint(
-        &self,
-        policy: Policy<'_>,
-        applied: LogIndex,
-        entries_after: LogIndex,
-    ) -> Option<usize> {
-        let is_due = self.replay_mark > entries_after
-            && self.checkpoints.newest() <= Some(entries_after)
+    /// An early checkpoint follows the snapshot, so that it causes no need for one.
+    pub fn is_due_early(&self, policy: Policy<'_>, applied: LogIndex, after: LogIndex) -> bool {
+        self.replay_mark > after
+            && self.checkpoints.newest() <= Some(after)
+            && self.checkpoints.newest() < Some(applied)
             && policy.catalog.index() >= Some(self.replay_mark)
-            && self.follows_snapshots(policy);
-        is_due.then(|| self.checkpoints.checkpoint_allowance(applied, 0))?
+            && self.follows_snapshots(policy)
     }
 
-    /// The same for the checkpoint that lets the snapshot of an adoption be deleted.
-    pub fn checkpoint_after_adoption(
+    /// A checkpoint would let the snapshot of an adoption be deleted.
+    pub fn is_due_after_adoption(
         &self,
         policy: Policy<'_>,
         applied: LogIndex,
-        entries_after: LogIndex,
-    ) -> Option<usize> {
-        let adoption = self.uncompacted_adoption(policy, entries_after)?;
-        let is_due = self.host_files.newest_checkpoint() < Some(adoption)
-            && applied > entries_after
-            && policy.catalog.held().is_some();
-        is_due.then(|| self.checkpoints.checkpoint_allowance(applied, 0))?
+        after: LogIndex,
+    ) -> bool {
+        let adoption = self.uncompacted_adoption(policy, after);
+        adoption.is_some_and(|it| self.host_files.newest_checkpoint() < Some(it))
+            && applied > after
+            && self.checkpoints.newest() < Some(applied)
+            && policy.catalog.held().is_some()
     }
 
-    pub fn checkpoint(
-        &mut self,
-        node: &mut Node,
-        start: LogStart,
-        allowance: usize,
-    ) -> Option<Write> {
-        if start.level < Level::LOG_STARTS {
-            return None;
-        }
-        let write = node.checkpoint(start.clone(), allowance)?;
-        let rewritten = write.entries.iter().map(|entry| entry.data.len() as u64).sum();
-        self.checkpoints.add_checkpoint(start.index, write.id, rewritten);
+    pub fn checkpoint(&mut self, node: &mut Node, start: LogStart) -> Option<Write> {
+        let write = node.checkpoint(start.clone())?;
+        self.checkpoints.add_checkpoint(start.index, write.id);
         self.host_files.add_checkpoint(start);
         Some(write)
     }

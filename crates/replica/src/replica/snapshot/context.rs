@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use raft::eraftpb::Entry;
 
 use crate::ids::{LogIndex, ProcessId, Term, Time};
-use crate::replica::control::Control;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::{PeerMessage, StateMessage};
 use crate::replica::milestone::Milestone;
@@ -13,8 +12,6 @@ use crate::replica::output::{Severity, WorkItem};
 use crate::types::snapshot::{
     Job, ReplayProgress, SnapshotId, SnapshotMessage, SnapshotTask, StoreTask,
 };
-
-use super::candidate::EarlierReleases;
 
 /// Peers refuse a message with a reason of more than 4,096 bytes.
 const REASON_CHARS_MAX: usize = 1_000;
@@ -40,8 +37,6 @@ pub struct View {
     pub is_only_candidate: bool,
     /// The number of other processes in the shard.
     pub peers: usize,
-    /// Known only while a candidate is stored.
-    pub earlier_releases: EarlierReleases,
     /// So many voters lack the entries after the stored candidate that the others are no majority.
     pub is_candidate_too_old: bool,
     /// A leadership transfer is in progress.
@@ -187,8 +182,6 @@ pub enum Action {
     CloseOpenLogs,
     /// As leader, log this adoption if the processes that have stored its snapshot are a majority.
     ProposeAdoption(SnapshotId, Vec<ProcessId>),
-    /// As leader, propose this entry unless it has just been proposed.
-    Propose(Control),
 }
 
 /// Collects actions and numbers jobs.

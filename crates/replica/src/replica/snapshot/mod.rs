@@ -72,7 +72,6 @@ mod status;
 mod tests;
 mod transfer;
 
-pub(super) use candidate::EarlierReleases;
 pub(super) use compactor::Compactor;
 pub(super) use context::{Action, CheckView, ReplayView, View};
 pub(super) use coordinator::Snapshots;
@@ -81,6 +80,6 @@ pub(super) use laggards::Laggard;
 pub(super) use policy::Policy;
 pub(super) use recovery::lacks_database;
 pub(super) use restart::Restart;
-pub(super) use sources::{partners, serves_snapshot, Sources};
+pub(super) use sources::{serves_snapshot, Sources};
 pub(super) use status::{gap_notice, report};
-pub use transfer::entry_fetcher::batches_per_answer;
+pub use transfer::entry_fetcher::ANSWER_MAX;

@@ -4,7 +4,7 @@
 //! goes on writing in the background. A live scan sees some effects of the entries that are
 //! delivered meanwhile, so its snapshot records the last of them as `complete_at`.
 
-use crate::ids::{Level, LogIndex, Time};
+use crate::ids::{LogIndex, Time};
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Severity, WorkItem};
 use crate::replica::timing::backoff::{Backoff, Cost};
@@ -331,8 +331,8 @@ impl Saver {
             let (partition, slot) = (stream.partition, stream.last_slot);
             out.push(Action::Work(WorkItem::Save { number: job.0, partition, slot }));
         }
-        // Earlier releases know no `complete_at`, and an adoption declares one exact state the truth.
-        let is_exact = draft.start.level < Level::WATERMARK || save.basis == Basis::Adoption;
+        // An adoption declares one exact state the truth.
+        let is_exact = save.basis == Basis::Adoption;
         let source = match mode {
             SaveMode::Captured => Some(Source::CapturedPoint),
             SaveMode::LiveScan if is_exact => Some(Source::IdleDatabase),

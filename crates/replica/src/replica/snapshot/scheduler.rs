@@ -34,8 +34,6 @@ pub fn answer_ms(view: &View) -> u64 {
 pub struct Shard<'a> {
     /// The adverts of the connected replicas, including this one.
     pub adverts: &'a [(ProcessId, Advert)],
-    /// A follower of an earlier release may be able to save.
-    pub has_level2_source: bool,
     /// The host gets no logs during a save.
     pub saves_block: bool,
     /// The operator has asked this replica for a snapshot.
@@ -148,7 +146,7 @@ impl Scheduler {
             self.last_work = view.now;
             return None;
         }
-        // A request that starts no save, as when the level must rise first, does not restart the wait.
+        // A request that starts no save does not restart the wait.
         if self.requested.values().any(|&at| is_recent(at, answer_ms(view))) {
             self.starved_since = self.starved_since.or(was_starved_since);
             return None;
@@ -182,9 +180,8 @@ impl Scheduler {
             _ if is_urgent => SETTLE_MS,
             _ => self.urgent_wait_ms,
         };
-        let is_pressing = is_urgent && !shard.has_level2_source;
         let last_resort_after_ms =
-            if is_pressing { self.urgent_wait_ms } else { self.relaxed_wait_ms };
+            if is_urgent { self.urgent_wait_ms } else { self.relaxed_wait_ms };
         [(SaveAbility::WithPause, pause_after_ms), (SaveAbility::LastResort, last_resort_after_ms)]
             .into_iter()
             .filter(|&(_, after_ms)| !is_recent(starved_since, after_ms))

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{Level, Levels, LogIndex, ProcessId, Time};
+use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::host::PeerDatabases;
-use crate::replica::membership::peers::Peers;
 use crate::types::snapshot::{
     Advert, DatabaseState, DraftProgress, Epoch, Leeway, ReplayAdvert, SaveAbility, SaveProgress,
     SnapshotId, SnapshotMessage,
@@ -279,20 +278,4 @@ impl Sources {
 pub fn take_turns(mut peers: Vec<ProcessId>, attempt: u32, view: &View) -> Option<ProcessId> {
     peers.sort_by_key(|&process| Some(process) == view.leader);
     peers.get(attempt as usize % peers.len().max(1)).copied()
-}
-
-/// The connected members of `lineage` with which snapshots can be exchanged: those of this release,
-/// and those at level 2 that have a database to offer.
-pub fn partners(peers: &Peers, lineage: u64, own: Levels) -> (Vec<ProcessId>, Vec<ProcessId>) {
-    let (mut current, mut level2) = (Vec::new(), Vec::new());
-    for (process, peer) in peers.connected().filter(|(_, it)| it.member_in(lineage).is_some()) {
-        let (Some(levels), Some(standing)) = (peer.levels, &peer.standing) else { continue };
-        let has_database = !standing.is_witness && !standing.leaving && !standing.blank;
-        if levels.max.min(own.max) >= Level::SNAPSHOTS {
-            current.push(process);
-        } else if has_database && levels.know(Level::HOST_STATE) {
-            level2.push(process);
-        }
-    }
-    (current, level2)
 }

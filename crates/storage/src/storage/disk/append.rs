@@ -351,19 +351,8 @@ impl DiskLog {
         for write in writes {
             self.check(write)?;
         }
-        let reaches = |level| writes.iter().any(|write| write.reaches_level(level));
-        if self.meta.format < meta::FORMAT_WITH_LIGHT_CHECKPOINTS && reaches(Level::LIGHT_CHECKPOINTS) {
-            self.announce(meta::FORMAT_WITH_LIGHT_CHECKPOINTS)?;
-        } else if self.meta.format < meta::FORMAT_WITH_COMPRESSION && reaches(Level::COMPRESSION) {
-            self.announce(meta::FORMAT_WITH_COMPRESSION)?;
-        } else if self.meta.format < meta::FORMAT_WITH_ORIGINS && reaches(Level::ORIGINS) {
-            self.announce(meta::FORMAT_WITH_ORIGINS)?;
-        } else if self.meta.format < meta::FORMAT_WITH_WATERMARK && reaches(Level::WATERMARK) {
-            self.announce(meta::FORMAT_WITH_WATERMARK)?;
-        } else if writes.iter().any(|write| write.checkpoint.is_some()) {
-            self.announce(meta::FORMAT_WITH_CHECKPOINTS)?;
-        } else if writes.iter().any(|write| write.start.is_some()) {
-            self.announce(meta::FORMAT_WITH_LOG_START)?;
+        if writes.iter().any(|write| write.start.is_some() || write.checkpoint.is_some()) {
+            self.shared.log_starts.fetch_add(1, Ordering::AcqRel);
         }
         let mut encoder = Encoder::new(std::mem::take(&mut self.buffer));
         let mut placed = Vec::new();
@@ -372,8 +361,7 @@ impl DiskLog {
             membership = write.membership.as_ref().or(membership);
             let start_index = write.start.as_ref().map(|start| start.index.0);
             last_index = write.entries.last().map(|entry| entry.index).or(start_index).unwrap_or(last_index);
-            let cut = write.cut.filter(|_| self.meta.format >= meta::FORMAT_WITH_LIGHT_CHECKPOINTS);
-            let compaction = cut.map(|index| Body { index: Some(index.0), ..Body::mark(Kind::Compacted) });
+            let compaction = write.cut.map(|index| Body { index: Some(index.0), ..Body::mark(Kind::Compacted) });
             for body in bodies(write, membership, last_index).chain(compaction) {
                 let at = self.place(&mut encoder, &body)?;
                 let Body { log_start, is_checkpoint, entries, .. } = body;
@@ -385,8 +373,7 @@ impl DiskLog {
         self.flush(&mut encoder)?;
         self.buffer = encoder.into_buffer();
         self.buffer.shrink_to(BUFFER_KEEP_BYTES);
-        let starts_segment = |write: &Write| write.start.is_some() || write.checkpoint.is_some() && !write.has_light_checkpoint();
-        let must_sync = writes.iter().any(|write| write.must_sync || starts_segment(write));
+        let must_sync = writes.iter().any(|write| write.must_sync || write.start.is_some());
         self.sync_if(must_sync && self.options.durability == Durability::Fsync)?;
         self.look_at_sealed(false)?;
         if !placed.is_empty() {
@@ -446,17 +433,6 @@ impl DiskLog {
         Ok(())
     }
 
-    /// Before something is written that earlier versions don't know, `META` says that it may be there.
-    fn announce(&mut self, format: u64) -> Result<(), DiskError> {
-        self.shared.log_starts.fetch_add(1, Ordering::AcqRel);
-        if self.meta.format < format {
-            self.meta.format = format;
-            self.meta.write(&self.shared.directory)?;
-            self.meta_file = open_meta(&self.shared.directory)?;
-        }
-        Ok(())
-    }
-
     /// Refuses what could not be recovered, before anything of it is written.
     fn check(&mut self, write: &Write) -> Result<(), DiskError> {
         let refuse = |what: String| Err(DiskError::Invalid(format!("write {}: {what}", write.id)));
@@ -475,9 +451,6 @@ impl DiskLog {
         }
         if let Some(checkpoint) = &write.checkpoint {
             self.check_checkpoint(checkpoint, write).or_else(refuse)?;
-            if !write.has_light_checkpoint() {
-                return Ok(());
-            }
         }
         if let Some(first) = write.entries.first() {
             let (begin, last) = (self.first_index, self.last_index);
@@ -510,17 +483,9 @@ impl DiskLog {
         LogStart::decode(checkpoint.encode()).map_err(str::to_owned)?;
         let state = write.hard_state.as_ref().ok_or("a checkpoint without a hard state")?;
         recovery::check_follows(&self.hard_state, state, checkpoint.index.0 + 1)?;
-        if write.has_light_checkpoint() {
-            let (index, count, indexes) = (checkpoint.index.0, write.entries.len(), self.first_index - 1..=self.last_index);
-            if count > 0 || !indexes.contains(&index) {
-                return Err(format!("a checkpoint at entry {index} has {count} entries; expected none, and an index in {indexes:?}"));
-            }
-            return Ok(());
-        }
-        let all = checkpoint.index.0 + 1..self.last_index + 1;
-        if checkpoint.index.0 + 1 < self.first_index || !write.entries.iter().map(|entry| entry.index).eq(all.clone()) {
-            let found = write.entries.first().map_or(0, |entry| entry.index);
-            return Err(format!("a checkpoint has {} entries starting at {found}; expected {all:?}", write.entries.len()));
+        let (index, count, indexes) = (checkpoint.index.0, write.entries.len(), self.first_index - 1..=self.last_index);
+        if count > 0 || !indexes.contains(&index) {
+            return Err(format!("a checkpoint at entry {index} has {count} entries; expected none, and an index in {indexes:?}"));
         }
         Ok(())
     }
@@ -642,15 +607,13 @@ fn page_start(offset: u64) -> u64 {
 fn bodies<'a>(write: &'a Write, membership: Option<&'a (Lineage, MemberId)>, last_index: u64) -> impl Iterator<Item = Body<'a>> {
     let log_start = write.start.as_deref().or(write.checkpoint.as_deref());
     let is_checkpoint = write.checkpoint.is_some();
-    // What follows a checkpoint was acknowledged before: half of it would replace all.
-    let first_count = if is_checkpoint { write.entries.len() } else { split(&write.entries) };
-    let (now, mut rest) = write.entries.split_at(first_count);
+    let (now, mut rest) = write.entries.split_at(split(&write.entries));
     let first = Body {
         kind: Kind::Write,
         membership: if log_start.is_some() { membership } else { write.membership.as_ref() },
         log_start,
         is_checkpoint,
-        index: write.has_light_checkpoint().then_some(last_index),
+        index: is_checkpoint.then_some(last_index),
         hard_state: write.hard_state.as_ref(),
         entries: now,
     };
@@ -745,10 +708,7 @@ fn meta_and_log(
         let path = &directory.path;
         files.sync_parents(path).map_err(|e| DiskError::io("sync the parent directories of", path, e))?;
     }
-    // The recovery does not look into entries, and a shard never lowers its level.
-    let kept = meta.as_ref().map(|meta| meta.format).filter(|&format| format >= meta::FORMAT_WITH_WATERMARK);
-    let format = found.as_ref().map_or(expected.format, |found| kept.unwrap_or(found.format()));
-    let opened = Meta { format, incarnation, ..expected.clone() };
+    let opened = Meta { incarnation, ..expected.clone() };
     let written = if found.is_some() { &opened } else { &expected };
     spares.recover(found.as_ref().map_or(1, |found| found.first_segment))?;
     written.write(directory)?;

@@ -22,7 +22,7 @@ use raft::eraftpb::HardState;
 
 use super::beginning;
 use super::checkpoint::Checkpoint;
-use super::directory::{meta, Directory};
+use super::directory::Directory;
 use super::error::DiskError;
 use super::index::LogIndex;
 use super::integrity::Mark;
@@ -409,15 +409,6 @@ impl Found {
         let committed = self.index.first_index()..=self.index.last_index().min(self.hard_state.commit);
         let raised = self.retained.as_ref().and_then(|retained| retained.level(committed));
         raised.max(self.log_start.as_ref().map(|start| start.level)).unwrap_or_default()
-    }
-
-    /// The format that `META` has to name for it.
-    pub fn format(&self) -> u64 {
-        match (self.checkpoints.is_empty(), &self.log_start) {
-            (false, _) => meta::FORMAT_WITH_CHECKPOINTS,
-            (true, Some(_)) => meta::FORMAT_WITH_LOG_START,
-            (true, None) => meta::FORMAT,
-        }
     }
 
     /// Nothing has been read yet, and the first record will be the one at `offset`, which follows lost ones.

@@ -44,7 +44,7 @@ impl StateFile {
         let start = LogStart {
             index: LogIndex(1),
             term: Term(1),
-            level: Level::LOG_STARTS,
+            level: Level(1),
             configuration: ConfState { voters: vec![1], ..ConfState::default() },
             members: vec![Member { process: ProcessId(0), run: RunId(1), id }],
             highest_member: id,

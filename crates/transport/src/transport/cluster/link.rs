@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 
 use super::connection::{frame, text_frame, Frames};
 use super::targets::Key;
-use crate::ids::{Level, Levels, Time};
+use crate::ids::Time;
 use crate::tls::Session;
 use crate::transport::encryption::Channel;
 use crate::transport::handshake::{
-    explain_failure, Context, Dial, Established, Failure, Greeting, Handshake, Purpose, Stage,
+    explain_failure, Context, Dial, Failure, Handshake, Purpose, Stage, EARLIER_RELEASE,
     OTHER_SHARD,
 };
 use crate::transport::poller::Source;
@@ -58,8 +58,8 @@ pub struct Link {
     /// When the last heartbeat or report arrived, until its silence has been acted on.
     heard_at: Option<Time>,
     reported_at: Option<Time>,
-    /// The published text that the other side has been sent. `None` if it gets none on this link.
-    sent_text: Option<PublishedText>,
+    /// The published text that the other side has been sent.
+    sent_text: PublishedText,
     /// `None` if it was accepted.
     pub target: Option<Key>,
     pub hello: Option<Hello>,
@@ -67,8 +67,6 @@ pub struct Link {
     /// The dialled process believes this one, as its heartbeats show.
     pub is_mutual: bool,
     pub is_subscribed: bool,
-    /// Both sides have level 10.
-    pub has_observations: bool,
     /// It was authenticated with TLS files that have since been replaced.
     pub has_old_certificate: bool,
 }
@@ -81,13 +79,12 @@ impl Link {
             since,
             heard_at: None,
             reported_at: None,
-            sent_text: None,
+            sent_text: PublishedText::default(),
             target,
             hello: None,
             standing: Standing::Unproven(since),
             is_mutual: false,
             is_subscribed: false,
-            has_observations: false,
             has_old_certificate: false,
         }
     }
@@ -95,16 +92,13 @@ impl Link {
     /// Takes a connection whose handshake is complete.
     pub fn accept(
         mut connection: Handshake,
-        theirs: &Greeting,
         source: Source,
         context: &Context,
     ) -> io::Result<Self> {
         let stream = connection.channel_mut().socket_mut();
         socket::keep_alive(stream)?;
         context.poller.reassign(stream, source)?;
-        let has_observations = share_observations(theirs.levels, context);
-        let sent_text = theirs.claims.reads_texts.then(PublishedText::default);
-        Ok(Self { has_observations, sent_text, ..Self::new(connection, None, context.now) })
+        Ok(Self::new(connection, None, context.now))
     }
 
     pub fn dial(
@@ -159,9 +153,6 @@ impl Link {
             match self.connection.advance(context) {
                 None => return Ok(false),
                 Some(Err(failure)) => return Err(handshake_end(&failure, context)),
-                Some(Ok(Established::Cluster(theirs))) => {
-                    self.has_observations = share_observations(theirs.levels, context);
-                }
                 Some(Ok(_)) => {}
             }
         }
@@ -185,15 +176,14 @@ impl Link {
     }
 
     pub fn send_hello(&mut self, own: &Hello) -> io::Result<()> {
-        let identity = own.identity.clone().filter(|_| self.has_observations);
-        self.send(&frame(&ClusterMessage::Hello(Hello { identity, ..own.clone() })))
+        self.send(&frame(&ClusterMessage::Hello(own.clone())))
     }
 
     /// Sends `text` to a process that has dialled this one and is served, unless it has it.
     pub fn publish(&mut self, text: &PublishedText) -> io::Result<()> {
-        if self.is_served() && self.sent_text.as_ref().is_some_and(|sent| sent != text) {
+        if self.target.is_none() && self.is_served() && self.sent_text != *text {
             self.send(&text_frame(text))?;
-            self.sent_text = Some(text.clone());
+            self.sent_text = text.clone();
         }
         Ok(())
     }
@@ -231,10 +221,9 @@ impl Link {
         Some(Contact { shard: place.shard, dialled: self.target.as_ref().map(|it| &it.1), lineage })
     }
 
-    /// Whether it gets heartbeats and reports, and the voters that it names are dialled. An earlier
-    /// release names its lineage only in its reports, so those are judged instead.
+    /// Whether it gets heartbeats and reports, and the voters that it names are dialled.
     pub fn is_served(&self) -> bool {
-        self.hello.is_some() && (self.standing == Standing::Believed || !self.has_observations)
+        self.hello.is_some() && self.standing == Standing::Believed
     }
 
     /// A connection to a frozen process stays open, because new ones would fill its backlog.
@@ -267,21 +256,16 @@ impl Link {
     }
 }
 
-pub fn report_frame(report: &ShardReport, has_observations: bool) -> Vec<u8> {
-    let report = if has_observations { report.clone() } else { report.for_earlier_release() };
-    frame(&ClusterMessage::Report(Box::new(report)))
-}
-
-fn share_observations(theirs: Levels, context: &Context) -> bool {
-    [theirs, context.policy.identity.levels].iter().all(|it| it.know(Level::OBSERVATIONS))
+pub fn report_frame(report: &ShardReport) -> Vec<u8> {
+    frame(&ClusterMessage::Report(Box::new(report.clone())))
 }
 
 fn handshake_end(failure: &Failure, context: &Context) -> End {
     let cause = explain_failure(failure, context.policy).unwrap_or_default();
     match failure {
         Failure::NeedsPlaintext => End::NeedsPlaintext,
-        Failure::RefusedByPeer(_, answer) if answer.run.0 != 0 => {
-            End::Refused("it runs a release without clusters; upgrade it".to_owned())
+        Failure::RefusedByPeer(_, answer) if answer.run.0 != 0 && !answer.claims.is_current => {
+            End::Refused(EARLIER_RELEASE.to_owned())
         }
         _ if failure.is_refusal() => End::Refused(cause),
         _ => End::Lost(cause),

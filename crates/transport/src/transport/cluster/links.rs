@@ -11,12 +11,11 @@ use super::peers::ClusterPeers;
 use super::targets::{Attempt, Key, Targets};
 use crate::ids::Time;
 use crate::transport::events::{EventQueue, NoticeLevel, Topic, TransportEvent};
-use crate::transport::handshake::{Context, Greeting, Handshake};
+use crate::transport::handshake::{Context, Handshake};
 use crate::transport::poller::Source;
 use crate::transport::published::PublishedText;
 use crate::types::cluster::{
     ClusterMessage, Directory, Heartbeat, Hello, Opening, ShardIdentity, ShardMember, ShardReport,
-    HEARTBEAT_MS,
 };
 use crate::types::link::{LinkError, LinkTarget};
 
@@ -43,8 +42,6 @@ pub struct ClusterLinks {
     subscribes: bool,
     /// This leader's last report.
     report: Option<ShardReport>,
-    /// When the connections to earlier releases are next reported as heartbeats.
-    stand_in_at: Time,
     ticked_at: Time,
     tls_reloads: u64,
 }
@@ -68,7 +65,6 @@ impl ClusterLinks {
             ended: Vec::new(),
             subscribes: false,
             report: None,
-            stand_in_at: Time(0),
             ticked_at: Time(0),
             tls_reloads: 0,
         }
@@ -119,21 +115,14 @@ impl ClusterLinks {
     }
 
     pub fn send_report(&mut self, report: ShardReport) {
-        for has_observations in [true, false] {
-            let is_addressed = |it: &Link| {
-                it.is_subscribed && it.is_served() && it.has_observations == has_observations
-            };
-            if self.links().any(|(_, it)| is_addressed(it)) {
-                self.send_to(is_addressed, &report_frame(&report, has_observations));
-            }
-        }
+        self.send_to(|it| it.is_subscribed && it.is_served(), &report_frame(&report));
         self.report = Some(report);
     }
 
     pub fn send_heartbeat(&mut self, shard: u16, heartbeat: Heartbeat) {
         let is_addressed = |it: &Link| {
             let is_of_shard = it.hello.as_ref().is_some_and(|it| it.place.shard == shard);
-            it.target.is_none() && it.has_observations && it.is_served() && is_of_shard
+            it.target.is_none() && it.is_served() && is_of_shard
         };
         self.send_to(is_addressed, &frame(&ClusterMessage::Heartbeat(heartbeat)));
     }
@@ -152,7 +141,7 @@ impl ClusterLinks {
     }
 
     pub fn announce_backup(&mut self) {
-        let is_addressed = |it: &Link| it.target.is_none() && it.has_observations && it.is_served();
+        let is_addressed = |it: &Link| it.target.is_none() && it.is_served();
         self.send_to(is_addressed, &frame(&ClusterMessage::BackedUp));
     }
 
@@ -214,17 +203,12 @@ impl ClusterLinks {
     }
 
     /// Takes an accepted connection whose handshake is complete.
-    pub fn accept(
-        &mut self,
-        connection: Handshake,
-        theirs: &Greeting,
-        context: &Context,
-    ) -> io::Result<()> {
+    pub fn accept(&mut self, connection: Handshake, context: &Context) -> io::Result<()> {
         let accepted = self.links().filter(|(_, it)| it.target.is_none());
         if accepted.count() >= ACCEPTED_MAX * usize::from(self.own.place.shards) {
             return Err(io::Error::other("too many processes of other shards are connected"));
         }
-        self.insert(|source| Link::accept(connection, theirs, source, context))
+        self.insert(|source| Link::accept(connection, source, context))
     }
 
     fn dial(&mut self, attempt: &Attempt, context: &Context) -> Result<(), End> {
@@ -324,10 +308,6 @@ impl ClusterLinks {
     pub fn tick(&mut self, context: &Context, events: &mut EventQueue) {
         self.check_links(context);
         self.connector.wake();
-        if context.now >= self.stand_in_at {
-            self.stand_in_at = context.now.plus_millis(HEARTBEAT_MS);
-            self.report_earlier_releases(events);
-        }
         if std::mem::take(&mut self.has_changed) {
             self.review(context.now);
             self.update_targets();
@@ -337,27 +317,6 @@ impl ClusterLinks {
             if let Err(end) = self.dial(&attempt, context) {
                 self.report_end(Some(&attempt.key), end, context.now, events);
             }
-        }
-    }
-
-    fn report_earlier_releases(&self, events: &mut EventQueue) {
-        for (_, link) in self.links().filter(|(_, it)| !it.has_observations) {
-            let Some(((shard, member), hello)) = link.target.as_ref().zip(link.hello.as_ref())
-            else {
-                continue;
-            };
-            // A copy of the shard must not hide a missing link to the real one.
-            if link.standing != Standing::Believed && reached(&self.slots, *shard).next().is_some()
-            {
-                continue;
-            }
-            let voters = hello.voters.iter().map(|it| it.name.clone()).collect();
-            let heartbeat = Box::new(Heartbeat::of_earlier_release(voters));
-            events.push(TransportEvent::ClusterHeartbeat {
-                shard: *shard,
-                from: member.name.clone(),
-                heartbeat,
-            });
         }
     }
 
@@ -428,7 +387,7 @@ impl ClusterLinks {
                 if let Some(report) =
                     self.report.as_ref().filter(|_| is_subscribed && link.is_served())
                 {
-                    link.send(&report_frame(report, link.has_observations))?;
+                    link.send(&report_frame(report))?;
                 }
             }
             (ClusterMessage::Report(report), &Some((shard, _)), true) => {
@@ -460,7 +419,7 @@ impl ClusterLinks {
                 (link.standing, link.is_mutual) = (Standing::Refused(text), false);
                 self.has_changed = true;
             }
-            (ClusterMessage::OpenChannel(request), None, false) if link.has_observations => {
+            (ClusterMessage::OpenChannel(request), None, false) => {
                 let Some(mut link) = self.slots[slot].take() else { return Ok(()) };
                 let address = link.address();
                 link.deregister(context);
@@ -495,8 +454,7 @@ impl ClusterLinks {
                 self.targets.hurry(shard);
             }
         }
-        // An earlier release believes everyone.
-        let mut is_mutual = link.is_mutual || target.is_some() && !link.has_observations;
+        let mut is_mutual = link.is_mutual;
         for (other, link) in self.slots.iter().enumerate().filter(|_| is_first) {
             let is_older = |it: &&Link| target.as_ref().is_some_and(|key| it.leads_to(key));
             if let Some(older) = link.as_ref().filter(is_older) {

@@ -25,7 +25,6 @@ fn wire(bodies: &[Vec<u8>], checksum: bool) -> Vec<u8> {
     for body in bodies {
         wire.extend(Header::of_body(body.len(), checksum.then(|| xxh3(body))).encode());
         wire.extend(body);
-        wire.extend(Header::of_keep_alive().encode());
     }
     wire
 }
@@ -88,10 +87,10 @@ fn small_bodies_share_chunks_of_bounded_size() {
     let mut got = Vec::new();
     Decoder::new(LIMIT).feed(&wire(&bodies, true), &mut |body| got.push(body)).unwrap();
     assert_eq!(got, bodies);
-    // Within a chunk bodies lie one after the other, a header and a keep-alive apart.
+    // Within a chunk bodies lie one after the other, a header apart.
     let apart = |pair: &[Bytes]| (pair[1].as_ptr() as usize).wrapping_sub(pair[0].as_ptr() as usize);
-    let breaks = got.windows(2).filter(|pair| apart(pair) != 100 + 2 * HEADER_BYTES).count();
-    assert!(breaks <= 2_000 * (100 + 2 * HEADER_BYTES) / CHUNK_BYTES_MAX + 1, "{breaks} chunks");
+    let breaks = got.windows(2).filter(|pair| apart(pair) != 100 + HEADER_BYTES).count();
+    assert!(breaks <= 2_000 * (100 + HEADER_BYTES) / CHUNK_BYTES_MAX + 1, "{breaks} chunks");
 }
 
 #[test]

@@ -8,12 +8,14 @@ use crate::ids::{Files, Level, Levels, ProcessId};
 
 const OTHER_PROTOCOL: &str = "it does not use the mako-raft protocol";
 const TLS_REQUIRED: &str = "it does not use TLS, which is required here";
+pub const EARLIER_RELEASE: &str =
+    "it runs a release before 0.7.0; upgrade every replica to 0.7.0 before any runs a later one";
 const MIGRATION: &str = "to change a running shard, use raft.tls.mode: optional";
 
 /// `None` if the failure is of no interest to the operator.
 pub fn explain_failure(failure: &Failure, policy: &Policy) -> Option<String> {
     Some(match failure {
-        Failure::Abandoned | Failure::NeedsOtherFingerprint { .. } => return None,
+        Failure::Abandoned => return None,
         Failure::Io(error) => error.to_string(),
         Failure::ClosedDuringTls => "it closed the connection during the TLS handshake".into(),
         Failure::ClosedBeforeGreeting => {
@@ -65,16 +67,19 @@ pub fn explain_mismatch(failure: &Failure, peer: ProcessId, policy: &Policy) -> 
 pub fn explain_levels(ours: Levels, theirs: Levels, level: Level) -> String {
     let (who, speaks) =
         if theirs.contains(level) { ("this process", ours) } else { ("it", theirs) };
-    let remedy = if speaks.max < level {
+    let remedy = if speaks.max < Level::CURRENT {
+        format!("remove raft.level_max from {who}, and restart it")
+    } else if speaks.max < level {
         format!("upgrade {who}, or raise its raft.level_max")
     } else {
         format!("{who} is too new, so upgrade the shard's other processes first")
     };
-    format!("it speaks {theirs}, this process {ours}, and the shard is at {level}: {remedy}")
+    format!("it speaks {theirs}, this process {ours}, and {level} is required: {remedy}")
 }
 
 fn explain_versions(ours: Identity, theirs: &Greeting) -> String {
-    match unsupported_level(ours, theirs).filter(|_| theirs.version >= PROTOCOL_VERSION) {
+    match unsupported_level(ours, theirs) {
+        _ if !theirs.claims.is_current => EARLIER_RELEASE.to_owned(),
         Some(level) => explain_levels(ours.levels, theirs.levels, level),
         None => format!(
             "it speaks protocol version {}, this process version {PROTOCOL_VERSION}",
@@ -188,9 +193,9 @@ fn fingerprints(ours: Identity, theirs: &Greeting) -> String {
     }
     format!(
         "our topology has fingerprint {:016x}, theirs has {:016x}: the two processes were \
-         started with different configuration files, or belong to different shards, or one runs \
-         an earlier version with raft.grouping: partition (--raft-groups). Give both the same \
-         files, with the members in the same order; if this shard's files have changed, name the former ones in raft.moved_from. \
+         started with different configuration files, or belong to different shards. Give both the \
+         same files, with the members in the same order; if this shard's files have changed, name \
+         the former ones in raft.moved_from. \
          After mako-raft member, start a new process with the output of mako-raft member list \
          --yaml",
         ours.fingerprint,

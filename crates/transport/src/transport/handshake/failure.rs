@@ -21,10 +21,6 @@ pub enum Failure {
     },
     /// The peer has no TLS, which is optional here. A plaintext attempt may succeed.
     NeedsPlaintext,
-    /// The peer runs an earlier release, which compares only one of our two fingerprints.
-    NeedsOtherFingerprint {
-        omits_former_files: bool,
-    },
     Unauthenticated(AuthenticationError),
     /// The other side's shard has this name, and ours has another. Its greeting is included.
     OtherName(NameTag, Greeting),
@@ -53,8 +49,7 @@ impl Failure {
     pub fn is_refusal(&self) -> bool {
         matches!(
             self,
-            Self::NeedsOtherFingerprint { .. }
-                | Self::Unauthenticated(_)
+            Self::Unauthenticated(_)
                 | Self::OtherName(..)
                 | Self::Refused(..)
                 | Self::RefusedByPeer(..)

@@ -72,12 +72,12 @@ impl Refusal {
     }
 }
 
-/// The purpose of a connection. Releases without bulk connections send 0 and ignore it.
+/// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// The only connection of its link.
+    /// An inquiry, or a connection between shards.
     Single = 0,
-    /// The control connection of a link that bulk connections may join.
+    /// The control connection of a link.
     Control = 1,
     /// A bulk connection on which the dialling side sends.
     BulkFromDialler = 2,
@@ -92,34 +92,30 @@ pub struct Claims {
     pub is_named: bool,
     /// Whether it takes part in a lineage that has begun.
     pub has_lineage: Option<bool>,
-    /// It accepts the published text of the other side.
-    pub reads_texts: bool,
-    /// It accepts reports about the other side's disk, and the shortfalls that follow from them.
-    pub reads_disk_reports: bool,
+    /// It runs 0.7.0 or later. The levels cannot tell, because 0.6.0 offers the same ones.
+    pub is_current: bool,
 }
 
 impl Claims {
     const NAMED: u8 = 4;
     const KNOWS_LINEAGE: u8 = 8;
     const HAS_LINEAGE: u8 = 16;
-    const READS_TEXTS: u8 = 32;
-    const READS_DISK_REPORTS: u8 = 64;
+    /// Without both bits, 0.7.0 sends neither published texts nor reports about disks.
+    const CURRENT: u8 = 32 | 64;
 
     fn bits(self) -> u8 {
         let lineage = |has| Self::KNOWS_LINEAGE | if has { Self::HAS_LINEAGE } else { 0 };
         self.has_lineage.map_or(0, lineage)
             | if self.is_named { Self::NAMED } else { 0 }
-            | if self.reads_texts { Self::READS_TEXTS } else { 0 }
-            | if self.reads_disk_reports { Self::READS_DISK_REPORTS } else { 0 }
+            | if self.is_current { Self::CURRENT } else { 0 }
     }
 
     fn from_bits(bits: u8) -> Self {
-        let has = |bit| bits & bit != 0;
+        let has = |bit| bits & bit == bit;
         Self {
             is_named: has(Self::NAMED),
             has_lineage: has(Self::KNOWS_LINEAGE).then(|| has(Self::HAS_LINEAGE)),
-            reads_texts: has(Self::READS_TEXTS),
-            reads_disk_reports: has(Self::READS_DISK_REPORTS),
+            is_current: has(Self::CURRENT),
         }
     }
 }
@@ -137,8 +133,8 @@ pub struct Identity {
     pub former: Option<u64>,
     /// The levels that it supports.
     pub levels: Levels,
-    /// The shard's level, once it is known. Peers must support it.
-    pub required: Option<Level>,
+    /// The level that peers must support.
+    pub required: Level,
     /// Whether it has a name and a lineage.
     pub claims: Claims,
 }
@@ -159,7 +155,7 @@ pub struct Greeting {
     /// The sender's incarnation.
     pub run: RunId,
     /// With [`Refusal::Claimed`], the connected incarnation. In a hello that has the former
-    /// fingerprint in `fingerprint`, the current one, which earlier releases ignore. Otherwise 0.
+    /// fingerprint in `fingerprint`, the current one. Otherwise 0.
     pub holder: u64,
     /// The levels that the sender supports. Releases without levels send 0 to 0.
     pub levels: Levels,
@@ -173,7 +169,7 @@ impl Greeting {
     /// `identity`'s hello to `receiver`.
     pub fn hello(identity: Identity, receiver: ProcessId) -> Self {
         Self {
-            version: PROTOCOL_VERSION.saturating_add(identity.required.map_or(0, |level| level.0)),
+            version: PROTOCOL_VERSION.saturating_add(identity.required.0),
             refusal: None,
             sender: identity.me,
             receiver,
@@ -193,7 +189,7 @@ impl Greeting {
 
     /// The hello and the answer on a connection between two shards, which compare nothing here.
     pub fn between_shards(identity: Identity) -> Self {
-        let (me, fingerprint, former, required) = (OTHER_SHARD, 0, None, None);
+        let (me, fingerprint, former, required) = (OTHER_SHARD, 0, None, Level(0));
         Self::hello(Identity { me, fingerprint, former, required, ..identity }, OTHER_SHARD)
     }
 
@@ -236,7 +232,7 @@ impl Greeting {
             fingerprint: 0,
             former: None,
             levels,
-            required: None,
+            required: Level(0),
             claims: Claims::default(),
         };
         Self::refusal(blank, nobody, reason.into())
@@ -294,9 +290,14 @@ impl Greeting {
         })
     }
 
-    /// The level of the sender's shard, if it is above 0.
-    pub(super) fn required(&self) -> Option<Level> {
-        self.version.checked_sub(PROTOCOL_VERSION).filter(|level| *level > 0).map(Level)
+    /// The level that the sender requires.
+    pub(super) fn required(&self) -> Level {
+        Level(self.version.saturating_sub(PROTOCOL_VERSION))
+    }
+
+    /// The sender understands every message of this release.
+    pub(super) fn has_current_protocol(&self) -> bool {
+        self.claims.is_current && self.levels.contains(Level::CURRENT)
     }
 }
 

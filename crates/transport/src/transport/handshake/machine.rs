@@ -91,7 +91,7 @@ pub enum Established {
     /// [`ANYONE`] if the other side has the same name but other files, which number it differently.
     Inquiry(ProcessId),
     /// With a process of another shard. Its certificate may be good for nothing else.
-    Cluster(Greeting),
+    Cluster,
 }
 
 /// The handshake of one connection.
@@ -244,14 +244,10 @@ impl Machine {
         let identity = env.policy().identity;
         Action::Send(match purpose {
             // The link that this connection was to replace has recovered.
-            Purpose::Link { .. } if env.link(peer).is_some_and(|link| !link.seems_dead) => {
+            Purpose::Link if env.link(peer).is_some_and(|link| !link.seems_dead) => {
                 return Action::Close(Failure::Abandoned);
             }
-            Purpose::Link { omits_former_files } => {
-                let former = identity.former.filter(|_| !omits_former_files);
-                let hello = Greeting::hello(Identity { former, ..identity }, peer);
-                Greeting { role: env.policy().role, ..hello }
-            }
+            Purpose::Link => Greeting { role: Role::Control, ..Greeting::hello(identity, peer) },
             Purpose::Bulk { role, token } => Greeting::join(identity, peer, role, token),
             Purpose::Inquiry => Greeting::hello(identity, ANYONE),
             Purpose::Cluster => Greeting::between_shards(identity),
@@ -299,7 +295,7 @@ impl Machine {
     }
 
     fn awaits_name(&self, env: &impl Environment) -> bool {
-        let compares = |it: Dial| matches!(it.purpose, Purpose::Link { .. } | Purpose::Inquiry);
+        let compares = |it: Dial| matches!(it.purpose, Purpose::Link | Purpose::Inquiry);
         let has_announced = self.dial.is_some_and(compares) && env.policy().name.is_some();
         self.their_name.is_none() && (has_announced || self.unanswered.is_some())
     }
@@ -330,8 +326,10 @@ impl Machine {
         let identity = env.policy().identity;
         if hello.refusal.is_some() {
             self.refuse(Refusal::NotAGreeting.into(), None, env)
+        } else if hello.sender == OTHER_SHARD && !hello.has_current_protocol() {
+            self.refuse(Refusal::Version.into(), Some(hello), env)
         } else if hello.sender == OTHER_SHARD {
-            Action::Establish(Some(Greeting::between_shards(identity)), Established::Cluster(hello))
+            Action::Establish(Some(Greeting::between_shards(identity)), Established::Cluster)
         } else if matches!(hello.role, Role::BulkFromDialler | Role::BulkToDialler) {
             self.establish_bulk(hello, env)
         } else if let Some(refusal) = self.check_names(hello, env) {
@@ -345,22 +343,14 @@ impl Machine {
     }
 
     fn on_answer(&self, answer: Greeting, dial: Dial, env: &impl Environment) -> Action {
-        let identity = env.policy().identity;
-        let is_same_shard = compare_files(&answer, identity).is_some();
-        if let Purpose::Link { .. } | Purpose::Inquiry = dial.purpose
+        if let Purpose::Link | Purpose::Inquiry = dial.purpose
             && let Some(refusal) = self.check_names(answer, env)
         {
             return refusal;
         }
         match (dial.purpose, answer.refusal) {
-            (Purpose::Link { .. }, Some(Refusal::Fingerprint))
-                if is_same_shard && identity.former.is_some() =>
-            {
-                let omits_former_files = answer.fingerprint == identity.fingerprint;
-                Action::Close(Failure::NeedsOtherFingerprint { omits_former_files })
-            }
             (_, Some(reason)) => Action::Close(Failure::RefusedByPeer(reason, answer)),
-            (Purpose::Link { .. }, None) => self.establish_link(answer, env),
+            (Purpose::Link, None) => self.establish_link(answer, env),
             (Purpose::Bulk { role, .. }, None)
                 if (answer.sender, answer.role) == (dial.peer, role) =>
             {
@@ -373,8 +363,11 @@ impl Machine {
                 Some(inquiry) => Action::Establish(None, inquiry),
                 None => self.refuse(Refusal::Fingerprint.into(), Some(answer), env),
             },
+            (Purpose::Cluster, None) if !answer.has_current_protocol() => {
+                self.refuse(Refusal::Version.into(), Some(answer), env)
+            }
             (Purpose::Cluster, None) if answer.sender == OTHER_SHARD => {
-                Action::Establish(None, Established::Cluster(answer))
+                Action::Establish(None, Established::Cluster)
             }
             (Purpose::Cluster, None) => self.refuse(Refusal::Fingerprint.into(), Some(answer), env),
         }
@@ -402,8 +395,7 @@ impl Machine {
         if holder.is_some() {
             return self.refuse(Refused { reason: Refusal::Claimed, holder }, Some(theirs), env);
         }
-        let role = if theirs.role == Role::Control { policy.role } else { Role::Single };
-        let answer = Greeting { role, ..Greeting::answer(policy.identity, &theirs) };
+        let answer = Greeting { role: Role::Control, ..Greeting::answer(policy.identity, &theirs) };
         Action::Establish(dialled.is_none().then_some(answer), Established::Link(theirs))
     }
 
@@ -459,7 +451,7 @@ impl Machine {
 
     fn fail(&self, refusal: Option<Greeting>, failure: Failure) -> Action {
         match self.dial.map(|dial| dial.purpose) {
-            None | Some(Purpose::Link { .. }) => Action::Refuse(refusal, failure),
+            None | Some(Purpose::Link) => Action::Refuse(refusal, failure),
             Some(Purpose::Bulk { .. } | Purpose::Inquiry | Purpose::Cluster) => {
                 Action::Close(failure)
             }

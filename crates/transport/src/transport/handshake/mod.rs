@@ -28,7 +28,7 @@ mod rules;
 
 pub(super) use driver::{Context, Handshake, LinkStates};
 pub(super) use explain::{explain_failure, explain_mismatch, OTHER_MEMBERS};
-pub use explain::{explain_levels, explain_refused, explain_refusing};
+pub use explain::{explain_levels, explain_refused, explain_refusing, EARLIER_RELEASE};
 pub use failure::{AuthenticationError, Failure};
 pub use greeting::{
     may_become_greeting, Claims, Greeting, Identity, Refusal, Refused, Role, ANYONE,

@@ -175,14 +175,14 @@ impl Handshakes {
 
     /// Cancels the attempt to open a link to `peer`.
     pub fn cancel_link(&mut self, peer: ProcessId) {
-        self.close_if(|it| matches!(purpose(it, peer), Some(Purpose::Link { .. })));
+        self.close_if(|it| matches!(purpose(it, peer), Some(Purpose::Link)));
     }
 
     /// Cancels that attempt if it waits at an address that the peer no longer has, since it would
     /// delay the next one. Returns true if it did.
     pub fn cancel_outdated(&mut self, peer: ProcessId, addresses: &[SocketAddr]) -> bool {
         self.close_if(|it| {
-            matches!(purpose(it, peer), Some(Purpose::Link { .. }))
+            matches!(purpose(it, peer), Some(Purpose::Link))
                 && it.stage() == Stage::Connecting
                 && !addresses.contains(&it.address())
         })

@@ -2,7 +2,7 @@
 
 use super::greeting::{Claims, Identity, Role};
 use super::name_tag::NameTag;
-use crate::ids::{ProcessId, RunId, Time};
+use crate::ids::{Level, ProcessId, RunId, Time};
 use crate::transport::settings::TransportConfig;
 
 /// The timeout for each step of a dialled bulk connection. It is long because the other side uses
@@ -26,25 +26,23 @@ pub struct Policy {
     pub tls: TlsMode,
     /// See [`TransportConfig::is_local_only`].
     pub is_local_only: bool,
-    /// [`Role::Control`] if it supports bulk connections, and otherwise [`Role::Single`].
-    pub role: Role,
     pub timeout_ms: u64,
     /// Another incarnation is refused if the connected one was heard within this time.
     pub claim_ms: u64,
 }
 
 impl Policy {
-    /// Without TLS or a name, and before the shard's level is known.
+    /// Without TLS or a name.
     pub fn new(config: &TransportConfig) -> Self {
         let TransportConfig { me, run, fingerprint, levels, ref limits, .. } = *config;
         let former = config.former.as_ref().map(|former| former.fingerprint);
-        let claims = Claims { reads_texts: true, reads_disk_reports: true, ..Claims::default() };
+        let claims = Claims { is_current: true, ..Claims::default() };
+        let required = Level::CURRENT;
         Self {
-            identity: Identity { me, run, fingerprint, former, levels, required: None, claims },
+            identity: Identity { me, run, fingerprint, former, levels, required, claims },
             name: None,
             tls: TlsMode::Off,
             is_local_only: config.is_local_only,
-            role: if limits.bulk_connections_max > 0 { Role::Control } else { Role::Single },
             timeout_ms: limits.handshake_ms,
             claim_ms: limits.claim_ms,
         }
@@ -55,11 +53,7 @@ impl Policy {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// The first connection of a link.
-    Link {
-        /// The peer runs an earlier release with this process's configuration files, and refuses a
-        /// hello that names the former ones.
-        omits_former_files: bool,
-    },
+    Link,
     /// Another connection for the link with this token.
     Bulk {
         role: Role,

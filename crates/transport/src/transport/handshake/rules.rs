@@ -73,7 +73,7 @@ pub fn judge(
         Refusal::WrongReceiver
     } else if dialled.is_none() && hello.sender < ours.me {
         Refusal::WrongDirection
-    } else if unsupported_level(ours, hello).is_some() {
+    } else if !hello.has_current_protocol() || unsupported_level(ours, hello).is_some() {
         Refusal::Version
     } else {
         return Ok(());
@@ -83,6 +83,6 @@ pub fn judge(
 
 /// The shard's level, if one of the two sides does not support it.
 pub(super) fn unsupported_level(ours: Identity, theirs: &Greeting) -> Option<Level> {
-    let they_lack = ours.required.filter(|level| !theirs.levels.contains(*level));
-    they_lack.or_else(|| theirs.required().filter(|level| !ours.levels.contains(*level)))
+    let they_lack = Some(ours.required).filter(|level| !theirs.levels.contains(*level));
+    they_lack.or_else(|| Some(theirs.required()).filter(|level| !ours.levels.contains(*level)))
 }

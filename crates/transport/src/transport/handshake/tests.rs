@@ -9,9 +9,9 @@ fn identity(me: u16) -> Identity {
         run: RunId(0x77),
         fingerprint: 0xabcd,
         former: None,
-        levels: levels(0, 1),
-        required: None,
-        claims: Default::default(),
+        levels: Levels::OURS,
+        required: Level::CURRENT,
+        claims: Claims { is_current: true, ..Claims::default() },
     }
 }
 
@@ -82,20 +82,19 @@ fn a_range_of_levels_that_ends_before_it_begins_is_damage() {
 /// Each case has the supported levels and the shard's level of both sides, and the remedy.
 #[test]
 fn a_process_without_the_shards_level_is_refused_by_either_side() {
-    type Side = (Levels, Option<u16>);
-    let cases: [(Side, Side, Option<&str>); 8] = [
-        ((levels(0, 1), None), (levels(0, 0), None), None),
-        ((levels(0, 1), Some(0)), (levels(0, 0), None), None),
-        ((levels(0, 1), Some(1)), (levels(0, 0), None), Some("upgrade it,")),
-        ((levels(0, 0), None), (levels(0, 1), Some(1)), Some("upgrade this process,")),
-        ((levels(0, 1), None), (levels(0, 1), Some(1)), None),
-        ((levels(0, 2), Some(1)), (levels(0, 2), Some(2)), None),
-        ((levels(0, 1), Some(1)), (levels(2, 3), None), Some("it is too new")),
-        ((levels(2, 3), None), (levels(0, 1), Some(1)), Some("this process is too new")),
+    type Side = (Levels, u16);
+    let cases: [(Side, Side, Option<&str>); 7] = [
+        ((levels(0, 11), 11), (levels(0, 11), 0), None),
+        ((levels(0, 11), 11), (levels(0, 10), 0), Some("remove raft.level_max from it,")),
+        ((levels(0, 12), 12), (levels(0, 11), 11), Some("upgrade it,")),
+        ((levels(0, 11), 11), (levels(0, 12), 12), Some("upgrade this process,")),
+        ((levels(0, 13), 11), (levels(0, 13), 12), None),
+        ((levels(0, 11), 11), (levels(12, 13), 12), Some("it is too new")),
+        ((levels(12, 13), 12), (levels(0, 12), 11), Some("this process is too new")),
     ];
     for ((our_levels, our), (their_levels, their), remedy) in cases {
-        let ours = Identity { levels: our_levels, required: our.map(Level), ..identity(1) };
-        let theirs = Identity { levels: their_levels, required: their.map(Level), ..identity(2) };
+        let ours = Identity { levels: our_levels, required: Level(our), ..identity(1) };
+        let theirs = Identity { levels: their_levels, required: Level(their), ..identity(2) };
         let hello = Greeting::hello(theirs, ours.me);
         let refused = judge(&hello, ours, None, true).err();
         assert_eq!(refused.map(|refused| refused.reason), remedy.map(|_| Refusal::Version));
@@ -106,7 +105,18 @@ fn a_process_without_the_shards_level_is_refused_by_either_side() {
     }
 }
 
-/// Releases that know no former files compare one fingerprint, which must be their own.
+/// 0.6.0 offers the same levels as 0.7.0, and sets only one of the two bits.
+#[test]
+fn a_release_before_0_7_0_is_refused_with_the_step_that_it_needs() {
+    let mut bytes = Greeting::hello(identity(2), ProcessId(1)).encode();
+    bytes[11] &= !64;
+    let checksum = crate::types::checksum::crc32c(&bytes[..44]);
+    bytes[44..].copy_from_slice(&checksum.to_le_bytes());
+    let hello = Greeting::decode(&bytes).unwrap();
+    let refused = judge(&hello, identity(1), None, true).unwrap_err();
+    assert!(explain_refusing(refused, identity(1), Some(&hello), 300).contains("to 0.7.0"));
+}
+
 #[test]
 fn processes_with_the_former_and_with_the_new_files_are_one_shard() {
     let with = |me: u16, fingerprint: u64, former: Option<u64>| Identity {

@@ -2,14 +2,13 @@
 //! frames, once for all peers. They also decompress received frames.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::{Condvar, Mutex};
 
 use super::decompression::Decompression;
 use super::payload::{Block, Packer, Unpacker};
-use crate::ids::{Level, Time};
+use crate::ids::Time;
 use crate::types::link::Compression;
 use crate::types::payload::codec::Encoder;
 use crate::types::wire::Part;
@@ -79,7 +78,6 @@ impl Tasks {
 #[derive(Debug)]
 pub struct Workers {
     codec: Compression,
-    has_compressed_log: AtomicBool,
     /// `None` once the workers are stopped.
     queue: Mutex<Option<Tasks>>,
     changed: Condvar,
@@ -90,7 +88,7 @@ impl Workers {
     /// [`Compression::Off`], the workers only decompress.
     pub fn new(codec: Compression) -> Self {
         let queue = Mutex::new(Some(Tasks::default()));
-        Self { codec, has_compressed_log: false.into(), queue, changed: Condvar::new() }
+        Self { codec, queue, changed: Condvar::new() }
     }
 
     /// The body of a worker thread, until [`Self::stop`]. It calls `wake` after each job.
@@ -119,15 +117,6 @@ impl Workers {
     /// Whether this process compresses anything.
     pub(super) fn compresses(&self) -> bool {
         self.codec != Compression::Off
-    }
-
-    /// Whether the entries that are worth it have been compressed before they reach a link.
-    pub(super) fn has_compressed_log(&self) -> bool {
-        self.has_compressed_log.load(Ordering::Relaxed)
-    }
-
-    pub(in crate::transport) fn set_level(&self, level: Level) {
-        self.has_compressed_log.store(level >= Level::COMPRESSION, Ordering::Relaxed);
     }
 
     /// Queues a job. It is skipped if its owner drops it first.

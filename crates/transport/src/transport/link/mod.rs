@@ -1,10 +1,10 @@
 //! A peer link: one control connection, and as many bulk connections as the load needs.
 //!
-//! The control connection carries heartbeats, votes and acknowledgements. On a local network, and
-//! to a peer of an earlier release, it carries everything else too. On a far link, entries and
-//! snapshots are cut into segments and spread over bulk connections, because one TCP connection
-//! carries at most its send buffer per round trip. With TLS they take bulk connections on any
-//! network, because those are encrypted on other threads. The failure of any socket ends the link.
+//! The control connection carries heartbeats, votes and acknowledgements. On a local network, it
+//! carries everything else too. On a far link, entries and snapshots are cut into segments and
+//! spread over bulk connections, because one TCP connection carries at most its send buffer per
+//! round trip. With TLS they take bulk connections on any network, because those are encrypted on
+//! other threads. The failure of any socket ends the link.
 //!
 //! | file | job |
 //! |---|---|
@@ -83,8 +83,7 @@ pub(super) struct Link {
     control: Connection,
     /// The different certificates that the peer has presented on any connection of this link.
     certificates: Vec<PeerCertificate>,
-    /// `None` for a peer of an earlier release.
-    striping: Option<Striping>,
+    striping: Striping,
     /// The frames that have arrived on the control connection.
     control_frames: u64,
     sent_bytes: u64,
@@ -93,25 +92,19 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// A link that consists of its control connection only.
-    pub fn single(control: Connection) -> Self {
+    /// The accepting side chooses the `token`.
+    pub fn new(mut control: Connection, config: LinkConfig, token: Option<u64>) -> Self {
         let certificates =
             Vec::from_iter(control.channel.session().and_then(Session::peer_certificate));
+        control.set_slabs(config.slabs.clone());
         Self {
+            striping: Striping::new(config, token, &control),
             control,
             certificates,
-            striping: None,
             control_frames: 0,
             sent_bytes: 0,
             has_bulk_failure: false,
         }
-    }
-
-    /// A link that can have bulk connections. The accepting side chooses the `token`.
-    pub fn striped(mut control: Connection, config: LinkConfig, token: Option<u64>) -> Self {
-        control.enable_link_frames(config.slabs.clone());
-        let striping = Some(Striping::new(config, token, &control));
-        Self { striping, ..Self::single(control) }
     }
 
     pub fn control(&self) -> &Connection {
@@ -139,40 +132,36 @@ impl Link {
 
     /// Identifies the link in the handshake of a bulk connection.
     pub fn token(&self) -> Option<u64> {
-        self.striping.as_ref()?.token()
+        self.striping.token()
     }
 
-    /// `None` for a peer of an earlier release.
-    pub fn bulk_mut(&mut self) -> Option<&mut bulk::BulkConnections> {
-        self.striping.as_mut().map(Striping::connections_mut)
+    pub fn bulk_mut(&mut self) -> &mut bulk::BulkConnections {
+        self.striping.connections_mut()
     }
 
     /// A test holds its lock to stop the I/O threads.
     #[cfg(all(test, feature = "tls"))]
     pub fn reassembly(&self) -> Arc<parking_lot::Mutex<reassembly::Reassembly>> {
-        self.striping.as_ref().expect("the link has bulk connections").reassembly.clone()
+        self.striping.reassembly.clone()
     }
 
     /// On the dialling side: the next bulk connection to dial.
     pub fn next_dial(&mut self) -> Option<Direction> {
-        self.striping.as_mut()?.next_dial()
+        self.striping.next_dial()
     }
 
     /// Queues a frame. Returns false if its queue is full.
     pub fn push(&mut self, frame: &Frame, compressor: Option<&mut Compressor>, now: Time) -> bool {
-        let (striping, stream) = match (&mut self.striping, frame.lane) {
-            (Some(striping), Lane::Entries) => (striping, Stream::Entries),
-            (Some(striping), Lane::Snapshot) => (striping, Stream::Snapshot),
+        let stream = match frame.lane {
+            Lane::Entries => Stream::Entries,
+            Lane::Snapshot => Stream::Snapshot,
             _ => return self.control.outbox.push(frame),
         };
-        striping.push((stream, frame), &mut self.control, compressor, now)
+        self.striping.push((stream, frame), &mut self.control, compressor, now)
     }
 
-    /// A link without bulk connections accepts only messages, and so no text.
     pub fn publish(&mut self, text: &PublishedText) {
-        if self.striping.is_some() {
-            self.control.publish(text);
-        }
+        self.control.publish(text);
     }
 
     /// Reads one turn's worth and hands out the bodies. An error ends the link.
@@ -184,15 +173,14 @@ impl Link {
         bodies: &mut impl FnMut(Bytes),
     ) -> Result<Progress, String> {
         // Bulk first: the control frames that were sent before its frames have then arrived too.
-        let bulk =
-            self.striping.as_mut().map_or(Ok(Progress::Waiting), |it| it.read(now, counters));
+        let bulk = self.striping.read(now, counters);
         self.has_bulk_failure = bulk.is_err();
         self.control.readable |= bulk.is_err();
         let control = self.control.read(pool, now, counters, &mut |body| {
             self.control_frames += 1;
             bodies(body);
         });
-        let Some(striping) = &mut self.striping else { return control };
+        let striping = &mut self.striping;
         if control.is_err() {
             striping.drain(now, counters);
         }
@@ -211,10 +199,7 @@ impl Link {
         counters: &mut TransportCounters,
     ) -> Result<Progress, String> {
         let before = counters.bytes_out;
-        let result = match &mut self.striping {
-            Some(striping) => striping.write(&mut self.control, now, counters),
-            None => self.control.write(now, counters),
-        };
+        let result = self.striping.write(&mut self.control, now, counters);
         self.sent_bytes += counters.bytes_out - before;
         self.has_bulk_failure |= result.is_err();
         result
@@ -230,21 +215,12 @@ impl Link {
         if now.millis_since(self.control.last_heard) >= limits.idle_ms {
             return Err(format!("nothing was heard from it for {} ms", limits.idle_ms));
         }
-        let control = &mut self.control;
-        if let Some(striping) = &mut self.striping {
-            return striping.tick(control, now, counters);
-        }
-        if control.outbox.is_empty() && now.millis_since(control.last_sent) >= limits.keep_alive_ms
-        {
-            control.outbox.push_keep_alive();
-        }
-        Ok(())
+        self.striping.tick(&mut self.control, now, counters)
     }
 
     /// When [`Self::write`] should be called again even without an event.
     pub fn due(&self, now: Time) -> Option<Time> {
-        let waits = self.striping.as_ref()?.waits_for_time();
-        waits.then_some(Time(now.0 + outbound::REFRESH_US))
+        self.striping.waits_for_time().then_some(Time(now.0 + outbound::REFRESH_US))
     }
 
     /// The peer is silent, and its kernel does not acknowledge either. A stopped process looks
@@ -264,56 +240,37 @@ impl Link {
 
     /// Its bulk connections deliver nothing to the peer, although the control connection works.
     pub fn has_stalled(&self) -> bool {
-        self.striping.as_ref().is_some_and(Striping::has_stalled)
+        self.striping.has_stalled()
     }
 
     /// Entries or snapshot data are queued that no connection has taken.
     fn has_backlog(&self) -> bool {
-        let waits = |striping: &Striping| {
-            Stream::ALL.into_iter().any(|stream| striping.sender().has_backlog(stream))
-        };
-        self.control.outbox.has_backlog() || self.striping.as_ref().is_some_and(waits)
+        self.control.outbox.has_backlog()
+            || Stream::ALL.into_iter().any(|stream| self.striping.sender().has_backlog(stream))
     }
 
     /// The sockets have taken everything.
     pub fn is_flushed(&self) -> bool {
-        let is_flushed = |striping: &Striping| striping.connections().is_flushed();
-        self.control.is_flushed()
-            && !self.has_backlog()
-            && self.striping.as_ref().is_none_or(is_flushed)
+        self.control.is_flushed() && !self.has_backlog() && self.striping.connections().is_flushed()
     }
 
     /// The number and the length of the frames that have not left.
     pub fn queued(&self) -> (usize, usize) {
-        let (frames, bytes) = self.striping.as_ref().map_or((0, 0), |it| it.sender().waiting());
+        let (frames, bytes) = self.striping.sender().waiting();
         (frames + self.control.outbox.frames(), bytes + self.control.outbox.bytes())
     }
 
     pub fn status(&self) -> LinkStatus {
-        let (round_trip_us, min_round_trip_us, bulk) = match &self.striping {
-            Some(striping) => {
-                let count = |direction| striping.connections().count(direction);
-                let bulk = count(Direction::Outbound) + count(Direction::Inbound);
-                (striping.round_trip().us(), striping.round_trip().min_us(), bulk)
-            }
-            None => {
-                let us =
-                    tcp::state(self.control.channel.socket()).map_or(0, |it| it.min_round_trip_us);
-                (us, us, 0)
-            }
-        };
+        let count = |direction| self.striping.connections().count(direction);
         LinkStatus {
-            round_trip_us,
-            min_round_trip_us,
-            connections: 1 + bulk,
+            round_trip_us: self.striping.round_trip().us(),
+            min_round_trip_us: self.striping.round_trip().min_us(),
+            connections: 1 + count(Direction::Outbound) + count(Direction::Inbound),
             sent_bytes: self.sent_bytes,
-            arrived_bytes: self
-                .striping
-                .as_ref()
-                .map_or(0, |it| it.sender().arrived_bytes(Stream::Entries)),
+            arrived_bytes: self.striping.sender().arrived_bytes(Stream::Entries),
             is_encrypted: self.is_encrypted(),
             has_backlog: self.has_backlog(),
-            is_rate_limited: self.striping.as_ref().is_some_and(|it| it.is_limited()),
+            is_rate_limited: self.striping.is_limited(),
         }
     }
 }

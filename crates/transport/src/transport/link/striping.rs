@@ -136,9 +136,7 @@ impl Striping {
                 || self.is_limited()
                 || self.connections.is_overloaded(self.round_trip.ms(), now)
         };
-        let workers = self.config.workers.as_ref().filter(|it| it.compresses());
-        workers
-            .is_some_and(|it| stream == Stream::Snapshot || !it.has_compressed_log() || is_slow())
+        self.config.compresses() && (stream == Stream::Snapshot || is_slow())
     }
 
     /// Data waits for `raft.link_bytes_per_s`.

@@ -27,7 +27,6 @@ fn all_requested_connections_are_dialled_in_the_turn_that_reads_the_request() {
     read(&mut one, &mut control, GREETING_BYTES);
     control.write_all(&Greeting { role: Role::Control, ..hello(0, 1) }.encode()).unwrap();
     let mut decoder = Decoder::new(1_024);
-    decoder.enable_link_frames(None);
     let feedback = loop {
         let byte = read(&mut one, &mut control, 1)[0];
         decoder.feed(&[byte], &mut drop).unwrap();

@@ -33,7 +33,6 @@ fn five_processes_that_start_together_are_all_connected_once_and_know_each_other
             let expected = TransportEvent::Up {
                 peer: ProcessId(peer),
                 run: RunId(1_000 + u64::from(peer)),
-                levels: Levels::OURS,
             };
             assert_eq!(node.count(|event| *event == expected), 1);
         }

@@ -20,8 +20,8 @@ pub(super) fn hello(sender: u16, receiver: u16) -> Greeting {
         fingerprint: FINGERPRINT,
         former: None,
         levels: Levels::OURS,
-        required: None,
-        claims: Default::default(),
+        required: crate::ids::Level::CURRENT,
+        claims: crate::transport::handshake::Claims { is_current: true, ..Default::default() },
     };
     Greeting::hello(identity, ProcessId(receiver))
 }

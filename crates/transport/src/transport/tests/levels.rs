@@ -1,5 +1,4 @@
-//! What levels the processes speak, and who is refused for it. The bytes of an earlier version are those of a greeting that
-//! speaks levels 0 to 0.
+//! Who is refused for its levels or its release.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -8,37 +7,23 @@ use super::*;
 use crate::ids::Level;
 use crate::transport::handshake::{Greeting, Identity, Refusal, GREETING_BYTES};
 
-const HELD_BACK: Levels = Levels { min: Level(0), max: Level(0) };
-const NEW: Levels = Levels { min: Level(0), max: Level(1) };
+const HELD_BACK: Levels = Levels::OURS;
+/// Those of a later release.
+const NEW: Levels = Levels { min: Level(0), max: Level(12) };
 
 fn speaking(shard: &Shard, me: u16, levels: Levels) -> Node {
     Node::start(TransportConfig { levels, ..shard.config(me) })
 }
 
 #[test]
-fn each_side_learns_what_the_other_speaks() {
-    let shard = Shard::new(2);
-    let (mut zero, mut one) = (speaking(&shard, 0, NEW), speaking(&shard, 1, HELD_BACK));
-    connect(&mut zero, &mut one, (0, 1));
-    let learned = |node: &Node| {
-        let levels = |event: &TransportEvent| match event {
-            TransportEvent::Up { levels, .. } => Some(*levels),
-            _ => None,
-        };
-        node.events.iter().find_map(levels)
-    };
-    assert_eq!((learned(&zero), learned(&one)), (Some(HELD_BACK), Some(NEW)));
-}
-
-#[test]
 fn who_does_not_speak_the_shards_level_is_disconnected_and_stays_out_and_both_sides_say_why() {
-    let ranges = ["levels 0 to 0", "levels 0 to 1", "the shard is at level 1"];
+    let ranges = ["levels 0 to 11", "levels 0 to 12", "level 12 is required"];
     for old in [0u16, 1] {
         let shard = Shard::new(2);
         let new = 1 - old;
         let (mut held, mut other) = (speaking(&shard, old, HELD_BACK), speaking(&shard, new, NEW));
         connect(&mut held, &mut other, (old, new));
-        other.transport.require_level(Level(1));
+        other.transport.require_level(Level(12));
         until("both told", &mut [&mut held, &mut other], |nodes| {
             nodes[0].said(&ranges) && nodes[1].said(&ranges)
         });
@@ -72,14 +57,13 @@ fn who_speaks_the_shards_level_connects_before_it_has_learned_it() {
         let shard = Shard::new(2);
         let (mut member, mut newcomer) =
             (speaking(&shard, knows, NEW), speaking(&shard, 1 - knows, NEW));
-        member.transport.require_level(Level(1));
+        member.transport.require_level(Level(12));
         connect(&mut member, &mut newcomer, (knows, 1 - knows));
     }
 }
 
-/// It reads the version in any greeting, and says "it speaks protocol version 7, this process version 6".
 #[test]
-fn an_earlier_version_reads_the_shards_level_as_another_protocol_whoever_dials() {
+fn a_release_before_0_7_0_is_refused_whoever_dials() {
     let greeting = |me: u16, receiver: u16| {
         let identity = Identity {
             me: ProcessId(me),
@@ -87,7 +71,7 @@ fn an_earlier_version_reads_the_shards_level_as_another_protocol_whoever_dials()
             fingerprint: FINGERPRINT,
             former: None,
             levels: HELD_BACK,
-            required: None,
+            required: Level(0),
             claims: Default::default(),
         };
         Greeting::hello(identity, ProcessId(receiver))
@@ -104,25 +88,20 @@ fn an_earlier_version_reads_the_shards_level_as_another_protocol_whoever_dials()
     let shard = Shard::new(3);
     let earlier = TcpListener::bind(shard.address(0)).unwrap();
     let mut one = shard.node(1);
-    one.transport.require_level(Level(1));
 
     let mut dials = TcpStream::connect(shard.address(1)).unwrap();
     dials.write_all(&greeting(2, 1).encode()).unwrap();
     let answer = read(&mut one, &mut dials);
-    assert_eq!((answer.version, answer.refusal), (7, Some(Refusal::Version)));
-    assert!(
-        one.said(&["process p2 (", "levels 0 to 0", &Levels::OURS.to_string(), "upgrade it"]),
-        "{:?}",
-        one.notices()
-    );
+    assert_eq!((answer.version, answer.refusal), (17, Some(Refusal::Version)));
+    assert!(one.said(&["process p2 (", "upgrade every replica to 0.7.0"]), "{:?}", one.notices());
 
     let (mut dialled, _) = earlier.accept().unwrap();
     let hello = read(&mut one, &mut dialled);
-    assert_eq!((hello.version, hello.refusal), (7, None));
+    assert_eq!((hello.version, hello.refusal), (17, None));
     let refusal = Greeting { refusal: Some(Refusal::Version), ..greeting(0, 1) };
     dialled.write_all(&refusal.encode()).unwrap();
     until("told", &mut [&mut one], |nodes| {
-        nodes[0].said(&["process p0 (", "refused our connection", "levels 0 to 0", "upgrade it"])
+        nodes[0].said(&["process p0 (", "refused our connection", "upgrade every replica to 0.7.0"])
     });
     assert_eq!(one.ups(0) + one.ups(2), 0);
 }

@@ -21,7 +21,6 @@ fn a_process_that_dies_and_returns_is_connected_again_as_a_new_run() {
             let last = TransportEvent::Up {
                 peer: ProcessId(victim),
                 run: RunId(run as u64),
-                levels: Levels::OURS,
             };
             assert_eq!(other.count(|event| *event == last), 1);
             exchange(&mut other, &mut dying, (peer, victim), &format!("run {run}"));

@@ -1,11 +1,7 @@
 //! A process that moves, among others with the former and with the new files.
 
-use std::io::{Read, Write};
-use std::net::TcpListener;
-
 use super::{until, Node, Shard, FINGERPRINT};
-use crate::ids::{Files, Levels, ProcessId, RunId};
-use crate::transport::handshake::{Greeting, Identity, Refusal, GREETING_BYTES};
+use crate::ids::{Files, ProcessId};
 use crate::transport::{FormerFiles, TransportConfig, TransportEvent};
 
 /// Where process 0 is by the new files.
@@ -46,39 +42,4 @@ fn a_process_that_moves_is_found_at_both_addresses_whatever_files_the_others_hav
         nodes[0].is_up(1) && nodes[0].is_up(2)
     });
     assert!(!has_seen(&moves, 1, Files::Later) && has_seen(&moves, 2, Files::Former));
-}
-
-/// It knows nothing of former files, and compares one fingerprint.
-#[test]
-fn an_earlier_version_with_the_present_files_is_greeted_by_them_after_it_has_refused_the_former() {
-    let shard = Shard::new(2);
-    let earlier = Identity {
-        me: ProcessId(0),
-        run: RunId(1),
-        fingerprint: FINGERPRINT + 1,
-        former: None,
-        levels: Levels::default(),
-        required: None,
-        claims: Default::default(),
-    };
-    let refusal = Greeting::refusal(earlier, ProcessId(1), Refusal::Fingerprint.into()).encode();
-    let listener = TcpListener::bind((shard.host.as_str(), NEW_PORT)).unwrap();
-    listener.set_nonblocking(true).unwrap();
-    let mut node = Node::start(with_new_files(&shard, 1));
-    let (mut stream, mut greeted) = (None, Vec::new());
-    until("two greetings", &mut [&mut node], |_| {
-        stream = stream.take().or_else(|| listener.accept().ok()).inspect(|(stream, _)| {
-            stream.set_nonblocking(true).unwrap();
-        });
-        let mut bytes = [0; GREETING_BYTES];
-        let Some((open, _)) = &mut stream else { return false };
-        if !open.read(&mut bytes).is_ok_and(|count| count == GREETING_BYTES) {
-            return false;
-        }
-        greeted.push(Greeting::decode(&bytes).unwrap().fingerprint);
-        open.write_all(&refusal).unwrap();
-        stream = None;
-        greeted.len() == 2
-    });
-    assert_eq!(greeted, [FINGERPRINT, FINGERPRINT + 1]);
 }

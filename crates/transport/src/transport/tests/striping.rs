@@ -60,18 +60,6 @@ fn lanes_keep_their_order_in_both_directions_and_nothing_overtakes_control() {
 }
 
 #[test]
-fn a_peer_without_bulk_connections_gets_one_connection_whoever_dials() {
-    for (new, old) in [(0, 1), (1, 0)] {
-        let shard = Shard::new(2);
-        let mut sender = node(&shard, new, |_| ());
-        let mut receiver = node(&shard, old, |limits| limits.bulk_connections_max = 0);
-        connect(&mut sender, &mut receiver, (new, old));
-        send_mixed(&mut sender, &mut receiver, (new, old));
-        assert_eq!((link(&sender).connections, sender.downs(old)), (1, 0));
-    }
-}
-
-#[test]
 fn compressed_frames_arrive_whole_at_a_peer_that_does_not_compress() {
     for codec in [Compression::Lz4, Compression::Zstd] {
         let shard = Shard::new(2);

@@ -8,7 +8,6 @@ cases! {
     a_replica_that_contradicts_a_restored_majority_stays_out,
     replicas_whose_host_rejects_their_snapshots_replay_after_a_restart,
     a_host_that_rejects_every_snapshot_causes_few_saves,
-    a_restore_names_the_level_that_its_backup_needs,
 }
 
 #[track_caller]
@@ -92,20 +91,4 @@ fn a_host_that_rejects_every_snapshot_causes_few_saves(plan: Plan) {
     });
     shard[sick].tell("fail_loads=0");
     shard.converge();
-}
-
-fn a_restore_names_the_level_that_its_backup_needs(plan: Plan) {
-    let plan = plan.replicas(1).rate(20).unset(&["log_disk_bytes"]);
-    let shard = plan.set("compression", "lz4").start();
-    shard.wait("level 9", || shard[0].part(|it| it.replica).level >= Some(9));
-    shard.await_commits(MIB);
-    shard.tool(0, "backup -f shard.yml -o backup", 0);
-    let restore = |level| {
-        let mut command = shard.tool_command(0, "restore -f shard.yml -P localhost -r new backup");
-        command.env("MAKO_RAFT_LEVEL_MAX", level).output().unwrap()
-    };
-    let refusal = restore("8");
-    assert!(String::from_utf8_lossy(&refusal.stderr).contains("needs level 9"), "{refusal:?}");
-    assert!(!refusal.status.success() && !shard.path("new").exists());
-    assert!(restore("9").status.success());
 }

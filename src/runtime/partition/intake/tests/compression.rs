@@ -6,7 +6,7 @@ use crate::transport::CompressionWorkers;
 use crate::types::link::Compression;
 
 /// Nothing is compressed until [`with_workers`] is called.
-fn compressing(level: Level) -> (Intake, Arc<CompressionWorkers>, mio::Poll) {
+fn compressing() -> (Intake, Arc<CompressionWorkers>, mio::Poll) {
     let (poll, workers) =
         (mio::Poll::new().unwrap(), Arc::new(CompressionWorkers::new(Compression::Lz4)));
     let wakeup = Arc::new(Wakeup::new(poll.registry(), mio::Token(0)).unwrap());
@@ -16,7 +16,6 @@ fn compressing(level: Level) -> (Intake, Arc<CompressionWorkers>, mio::Poll) {
     let limits = IntakeLimits { queue_bytes: 64 << 20, ..LIMITS };
     let intake = Intake::new(PartitionId(3), origin, limits, Arc::new(buffers), wakeup);
     intake.set_gate(Gate::Open);
-    intake.set_level(level);
     (intake, workers, poll)
 }
 
@@ -49,7 +48,7 @@ fn with_workers(
 
 #[test]
 fn a_chunk_that_is_being_compressed_counts_as_queued_and_is_not_overtaken() {
-    let (intake, workers, _poll) = compressing(Level::COMPRESSION);
+    let (intake, workers, _poll) = compressing();
     intake.submit(&[1; 100_000]).unwrap();
     intake.promise(7).unwrap();
     intake.submit(b"short").unwrap();
@@ -78,7 +77,7 @@ fn a_chunk_that_is_being_compressed_counts_as_queued_and_is_not_overtaken() {
 
 #[test]
 fn lost_logs_do_not_wait_for_their_compression() {
-    let (intake, _workers, _poll) = compressing(Level::COMPRESSION);
+    let (intake, _workers, _poll) = compressing();
     intake.submit(&vec![1; 2 * LIMITS.fragment_bytes]).unwrap();
     intake.submit(&[2; CHUNK_BYTES_MIN]).unwrap();
     assert_eq!(
@@ -89,11 +88,8 @@ fn lost_logs_do_not_wait_for_their_compression() {
 }
 
 #[test]
-fn nothing_is_compressed_below_the_level_and_short_logs_never_are() {
-    let (intake, _workers, _poll) = compressing(Level::HOSTS);
-    intake.submit(&[1; 100_000]).unwrap();
-    assert!(!payload::is_compressed(&intake.take().unwrap().bytes));
-    intake.set_level(Level::COMPRESSION);
+fn short_logs_are_never_compressed() {
+    let (intake, _workers, _poll) = compressing();
     for _ in 0..CHUNK_BYTES_MIN {
         intake.submit(b"no-ops:0").unwrap();
     }
@@ -106,7 +102,7 @@ fn nothing_is_compressed_below_the_level_and_short_logs_never_are() {
 
 #[test]
 fn incompressible_logs_are_only_sampled_until_one_shrinks_again() {
-    let (intake, workers, _poll) = compressing(Level::COMPRESSION);
+    let (intake, workers, _poll) = compressing();
     let word = |it: u64| crate::types::checksum::xxh3(&it.to_le_bytes()).to_le_bytes();
     let noise: Vec<u8> = (0..3_000).flat_map(word).collect();
     let mut compressed = 0;

@@ -3,7 +3,6 @@
 
 use mako_raft::types::snapshot::DatabaseState;
 
-use super::ledger::is_stranded;
 use crate::sim::checks::excuses::has_cause_for_reports;
 use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::settling::Phase;
@@ -65,8 +64,7 @@ pub(super) fn is_explained(world: &World, shard: usize) -> Result<(), String> {
 
 /// `ledger.rs` has already waited for every database that can recover by itself.
 fn needs_operator(world: &World, life: &Process) -> bool {
-    let is_incomplete = life.status.is_witness
-        || life.status.snapshot.database == DatabaseState::Diverged
-        || is_stranded(world, life);
+    let is_incomplete =
+        life.status.is_witness || life.status.snapshot.database == DatabaseState::Diverged;
     life.host.ledger().is_some() && is_incomplete && has_cause_for_reports(world, life).is_ok()
 }

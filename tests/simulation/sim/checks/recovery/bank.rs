@@ -143,11 +143,6 @@ fn await_lasting_epoch(world: &mut World) -> Checked {
             .max()
             .unwrap_or(0)
     };
-    // A voter remembers a stalled link for 10 s. A leader of an earlier release cannot see that, and
-    // hands over to a requested voter that then gives the leadership back.
-    if world.has_earlier_release() {
-        world.run_ms(10_000)?;
-    }
     let first = epoch(world);
     loop {
         let before = epoch(world);

@@ -1,6 +1,5 @@
 //! A shard of ledgers heals. Its databases recover and its logs compact if a source exists.
 
-use mako_raft::ids::Level;
 use mako_raft::replica::output::Gate;
 use mako_raft::types::snapshot::{DatabaseState, OnStepDown, RequestState};
 
@@ -111,9 +110,7 @@ fn await_executor(world: &mut World) -> Result<bool, Violation> {
         |id| world.process(id).is_some_and(|it| tolerance::may_crash(world, it.id));
     let is_refused = world.leader(SHARD).is_some_and(|it| it.status.snapshot.sources > 0)
         && !world.voters(SHARD).into_iter().any(may_restart_voter);
-    let can_adopt = world.running(SHARD).all(|it| it.host.saving_ledger().is_some())
-        && all_know(world, Level::EPOCHS)
-        && !is_refused;
+    let can_adopt = world.running(SHARD).all(|it| it.host.saving_ledger().is_some()) && !is_refused;
     let has_remedy = can_adopt || world.running(SHARD).any(can_restart);
     ensure(!has_remedy, "a repair lets a host execute", || world.summary())?;
     world.cx.exempt(Exemption::NoExecutor);
@@ -235,14 +232,9 @@ pub fn can_save_as_leader(world: &World, leader: &Process) -> bool {
     world.cx.plan.has(Feature::Snapshots) && (can_pause || can_save(world, leader))
 }
 
-fn all_know(world: &World, level: Level) -> bool {
-    world.running(SHARD).all(|it| it.software.max_level >= level)
-}
-
 fn has_source(world: &World) -> bool {
     // A host that must not see a slot twice may be ahead of every stored snapshot.
-    let takes_any =
-        world.cx.plan.on_step_down() == OnStepDown::Reload && all_know(world, Level::SNAPSHOTS);
+    let takes_any = world.cx.plan.on_step_down() == OnStepDown::Reload;
     let serves = |life: &Process| {
         let stored = life.status.snapshot.stored.map(|it| it.index.0);
         takes_any
@@ -264,12 +256,6 @@ fn should_load(life: &Process) -> bool {
         OnStepDown::Reload | OnStepDown::SavesAsLeader => is_unclean,
     };
     should && life.host.saving_ledger().is_some() && !life.is_announced()
-}
-
-/// Whether a follower waits for a snapshot that no replica can provide, and an earlier release
-/// keeps the operator from adopting a database.
-pub(super) fn is_stranded(world: &World, life: &Process) -> bool {
-    should_load(life) && !has_source(world) && !all_know(world, Level::EPOCHS)
 }
 
 /// New logs are committed and delivered everywhere.
@@ -295,11 +281,7 @@ fn adopt_if_needed(world: &mut World) -> Checked {
     world.poll(SETTLE_MS, |it| it.running(SHARD).all(|it| state(it) != DatabaseState::Loading))?;
     // A recovery can be followed by a leadership transfer, and that by a reload.
     world.await_within("databases recover", SETTLE_MS, |it| is_settled(it))?;
-    let is_needed = |world: &World| {
-        world.running(SHARD).any(should_load)
-            && !has_source(world)
-            && all_know(world, Level::EPOCHS)
-    };
+    let is_needed = |world: &World| world.running(SHARD).any(should_load) && !has_source(world);
     // The leader refuses the command while an outdated advert still offers the last entries.
     if is_needed(world) {
         world.run_ms(300)?;

@@ -14,7 +14,6 @@ fn healthy(process: u16) -> MemberHealth {
         keeps_up: true,
         is_witness: false,
         shortfall: None,
-        supports_table: true,
         is_drained: false,
         is_needed_for_links: false,
     }
@@ -158,26 +157,6 @@ fn voters_are_added_one_at_a_time_but_learners_are_not() {
     view.members[3].votes = true;
     view.members.push(MemberHealth { votes: false, ..healthy(4) });
     commit(&mut registry, &add("p4", 2), &view);
-}
-
-#[test]
-fn an_earlier_release_blocks_changes_except_its_own_replacement() {
-    let (mut registry, mut view) = shard(3);
-    view.members[2].supports_table = false;
-    assert_refused(&registry, &add("p3", 1), &view, "p2 does not support");
-    assert_refused(&registry, &update("p2"), &view, "p2 does not support");
-    view.members[2].is_reachable = false;
-    commit(&mut registry, &update("p2"), &view);
-}
-
-#[test]
-fn an_earlier_release_is_removed_only_if_the_others_are_a_majority_with_its_seat() {
-    let (mut registry, mut view) = shard(4);
-    view.members[3].supports_table = false;
-    (view.members[2].is_reachable, view.members[3].is_reachable) = (false, false);
-    assert_refused(&registry, &remove("p3"), &view, "2 of 4 voters");
-    view.members[2].is_reachable = true;
-    commit(&mut registry, &remove("p3"), &view);
 }
 
 #[test]

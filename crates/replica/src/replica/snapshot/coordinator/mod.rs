@@ -7,7 +7,6 @@ use raft::eraftpb::Entry;
 
 use crate::ids::{Level, LogIndex, ProcessId, Time};
 use crate::replica::config::{Limits, Timing};
-use crate::replica::control::Control;
 use crate::replica::host::{DatabaseChange, Host};
 use crate::replica::lineage::Lineage;
 use crate::replica::log_start::LogStart;
@@ -40,7 +39,6 @@ use super::scheduler::Scheduler;
 use super::shortcut::Shortcut;
 use super::sources::Sources;
 use super::transfer::entry_fetcher::EntryFetcher;
-use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::Receiver;
 use super::transfer::sender::Sender;
 
@@ -50,7 +48,6 @@ pub struct Snapshots {
     timing: Timing,
     catalog: Catalog,
     sources: Sources,
-    level2: Level2Peers,
     scheduler: Scheduler,
     saver: Saver,
     pacer: Pacer,
@@ -72,7 +69,6 @@ pub struct Snapshots {
     /// The target of a leadership transfer that is being prepared.
     successor: Option<ProcessId>,
     advice_since: Option<Time>,
-    level_entry: Option<Control>,
     /// See [`Policy::must_save_first`].
     is_last_database: bool,
     out: Actions,
@@ -85,7 +81,6 @@ impl Snapshots {
             timing: timing.clone(),
             catalog: Catalog::default(),
             sources: Sources::default(),
-            level2: Level2Peers::default(),
             scheduler: Scheduler::new(timing, is_alone),
             saver: Saver::new(timing.pause_timeout_ms),
             pacer: Pacer::new(limits),
@@ -105,7 +100,6 @@ impl Snapshots {
             request: Request::default(),
             successor: None,
             advice_since: None,
-            level_entry: None,
             is_last_database: false,
             out: Actions::default(),
         }
@@ -118,7 +112,6 @@ impl Snapshots {
             database: host.database(),
             catalog: &self.catalog,
             sources: &self.sources,
-            level2: &self.level2,
             pause: host.pause(),
             saver: &self.saver,
             scheduler: &self.scheduler,
@@ -308,15 +301,9 @@ impl Snapshots {
 
     // Peers.
 
-    /// Sets the connected peers that know adverts, and the others that have a database.
-    pub fn set_peers(&mut self, current: &[ProcessId], level2: Vec<ProcessId>, view: &View) {
-        self.sources.set_peers(current, view);
-        self.level2.set_sources(level2, view);
-    }
-
-    /// The entry that must precede a speculative save, if the shard lacks that level and can move to it.
-    pub fn set_level_entry(&mut self, entry: Option<Control>) {
-        self.level_entry = entry;
+    /// Sets the connected members with which snapshots can be exchanged.
+    pub fn set_peers(&mut self, peers: &[ProcessId], view: &View) {
+        self.sources.set_peers(peers, view);
     }
 
     /// See [`Sources::set_outrun`]. Must be current while a leadership transfer is prepared.
@@ -337,7 +324,6 @@ impl Snapshots {
 
     pub fn peer_disconnected(&mut self, peer: ProcessId, view: &View) {
         self.sources.forget(peer);
-        self.level2.forget(peer);
         self.sender.stop(peer, &mut self.out);
         self.messages_lost(peer, "the connection was lost", view);
     }
@@ -402,31 +388,15 @@ impl Snapshots {
         self.sender.set_window(to, bytes as u64);
     }
 
-    pub fn handle_step(
-        &mut self,
-        host: &Host,
-        from: ProcessId,
-        number: u64,
-        step: StateMessage,
-        view: &View,
-    ) {
+    pub fn handle_step(&mut self, from: ProcessId, number: u64, step: StateMessage, view: &View) {
         let is_sending = self.sender.is_sending(from, number);
         match step {
-            StateMessage::Ask(index) => {
-                self.sender.stop(from, &mut self.out);
-                let asked_ms = self.level2.asked(from, number, index, view);
-                let is_overdue = asked_ms >= self.timing.absent_ms;
-                let ability = self.policy(host).level2_threshold(from, index, is_overdue, view);
-                if self.catalog.index() < Some(index.max(view.applied)) {
-                    self.request_save(host, index, ability, view);
-                }
-            }
             StateMessage::Taken(part, bytes) if is_sending => {
                 self.sender.acknowledged(from, part, bytes, view);
             }
             StateMessage::Taken(..) => {}
             StateMessage::Over(_) if is_sending => self.sender.stop(from, &mut self.out),
-            StateMessage::Over(_) => self.level2.withdraw(from, number),
+            StateMessage::Over(_) => {}
             step => self.receiver.step((from, number), step, view, &mut self.out),
         }
     }
@@ -454,7 +424,7 @@ impl Snapshots {
 
     /// Starts the pending save, which [`Policy::may_start_save`] has allowed.
     pub fn start_save(&mut self, host: &Host, mut start: LogStart, view: &View) {
-        start.provenance = self.policy(host).provenance(&start);
+        start.provenance = self.policy(host).provenance();
         start.origin = (start.level >= Level::ORIGINS).then(|| host.database().trust().origin());
         let partitions = host.database().partitions().to_vec();
         let (lineage, expected_bytes) = (view.lineage, self.catalog.bytes());

@@ -1,7 +1,6 @@
 //! Starts and ends the operations of the snapshot components, in each turn.
 
 use crate::ids::LogIndex;
-use crate::replica::control::Control;
 use crate::replica::host::{DatabaseChange, Host};
 use crate::replica::milestone::Milestone;
 use crate::replica::output::Severity;
@@ -14,7 +13,6 @@ use crate::replica::snapshot::scheduler::Shard;
 use crate::replica::snapshot::sources::{can_save, can_save_reliably};
 use crate::replica::snapshot::status;
 use crate::replica::snapshot::transfer::entry_fetcher::EntryFetcher;
-use crate::replica::snapshot::transfer::receiver::Wanted;
 use crate::replica::timing::backoff::Cost;
 use crate::types::snapshot::{Need, Pace, SaveAbility, SnapshotMessage};
 
@@ -48,8 +46,6 @@ impl Snapshots {
         }
         self.poll_shortcut(host, view);
         self.successor.take_if(|_| !view.is_leader() || view.is_retired);
-        self.level2.set_wanted(self.policy(host).asks_level2_followers(view), view);
-        self.level2.poll((&self.saver, &self.catalog), &mut self.sender, view, &mut self.out);
         self.set_paces(view);
         self.sender.poll(view, &mut self.out);
     }
@@ -257,11 +253,8 @@ impl Snapshots {
         self.relay.poll(&self.sources, self.catalog.index(), view);
         let policy = self.policy(host);
         let next = policy.next_fetch(view).or_else(|| policy.replay_fetch(view));
-        let index = next.and_then(|(_, wanted)| match wanted {
-            // An interrupted draft would expire while it waits.
-            Wanted::Stored(id) if !self.receiver.has_data() => Some(id.index),
-            _ => None,
-        });
+        // An interrupted draft would expire while it waits.
+        let index = next.filter(|_| !self.receiver.has_data()).map(|(_, id)| id.index);
         let awaits_turn = self.pacer.awaits_turn(index, &self.sources, view);
         if let Some((from, wanted)) = next.filter(|_| !awaits_turn) {
             self.receiver.fetch(from, wanted, view, &mut self.out);
@@ -299,10 +292,8 @@ impl Snapshots {
         let is_trial =
             needs.is_empty() && view.is_leader() && self.policy(host).needs_trial_save(view);
         needs.extend(is_trial.then_some(Need { index: view.applied, is_urgent: false }));
-        let has_level2_source = self.level2.followers(view).next().is_some();
         let shard = Shard {
             adverts: &adverts,
-            has_level2_source,
             saves_block: self.replay.saves_block,
             is_requested: self.request.need().is_some(),
         };
@@ -313,13 +304,6 @@ impl Snapshots {
         match self.scheduler.poll(needs.into_iter(), &shard, view) {
             // A trial save does not justify pausing the leader.
             Some((_, ability)) if is_trial && ability != SaveAbility::Now => {}
-            Some((_, SaveAbility::LastResort))
-                if self.level_entry.is_some() && view.is_leader() =>
-            {
-                if let Some(entry) = &self.level_entry {
-                    self.out.push(Action::Propose(entry.clone()));
-                }
-            }
             Some((to, ability)) if to == view.me => {
                 self.request_save(host, view.applied, ability, view)
             }
@@ -336,11 +320,6 @@ impl Snapshots {
         for (_, advert) in adverts.iter().filter(|_| view.is_leader()) {
             if advert.saving.is_some_and(|save| save.index.is_none()) {
                 self.out.push(Action::CloseOpenLogs);
-            }
-            // A member of an earlier release asks for an adoption that names no snapshot.
-            let is_due = |&it: &LogIndex| it > self.catalog.epoch().entry && it <= view.applied;
-            if let Some(index) = advert.adopted.filter(is_due) {
-                self.out.push(Action::Propose(Control::Adopt(index)));
             }
         }
         if let Some(id) = adoption.filter(|_| view.is_leader()) {

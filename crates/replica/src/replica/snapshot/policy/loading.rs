@@ -8,7 +8,6 @@ use crate::replica::snapshot::context::View;
 use crate::replica::snapshot::recovery;
 use crate::replica::snapshot::restart::Choice;
 use crate::replica::snapshot::sources::can_save;
-use crate::replica::snapshot::transfer::receiver::Wanted;
 use crate::types::snapshot::{Need, SaveAbility, SnapshotId};
 
 use super::{Policy, PERSISTENT_FAILURES};
@@ -195,8 +194,7 @@ impl Policy<'_> {
         }
         let oldest = || self.oldest_usable(view).max(self.oldest_obtainable(view));
         let is_offered = || self.offers(view).any(|id| id.index >= oldest());
-        let is_met =
-            self.receiver.is_receiving() || self.lacks_usable_snapshot(view) && is_offered();
+        let is_met = self.receiver.is_active() || self.lacks_usable_snapshot(view) && is_offered();
         self.shortage(view).filter(|_| !is_met && !view.is_stuck && !self.saves_alone(view))
     }
 
@@ -226,7 +224,7 @@ impl Policy<'_> {
     }
 
     /// The transfer to start now.
-    pub fn next_fetch(&self, view: &View) -> Option<(ProcessId, Wanted)> {
+    pub fn next_fetch(&self, view: &View) -> Option<(ProcessId, SnapshotId)> {
         if !self.receiver.is_ready(view) || self.saver.basis().is_some() {
             return None;
         }
@@ -241,7 +239,7 @@ impl Policy<'_> {
                 || self.has_restart_point(view) && !self.catalog.is_speculative() && !is_as_good;
             let is_wanted =
                 !is_needed && self.catalog.candidate() != Some(id) && self.adoption.is_none();
-            return is_wanted.then_some((adopter, Wanted::Stored(id)));
+            return is_wanted.then_some((adopter, id));
         }
         let need = self.shortage(view).map(|need| need.index).or_else(|| self.relayed(view));
         let need = need.filter(|_| !self.holds_candidate())?;
@@ -260,17 +258,6 @@ impl Policy<'_> {
             .receiver
             .resumable()
             .filter(|_| self.receiver.has_data() && self.receiver.withheld().is_none());
-        let from_level2 = |attempt| {
-            Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.max(view.applied))))
-        };
-        // A peer of level 2 offers nothing, so it gets every other attempt while the offers fail.
-        let mut attempt = self.receiver.attempts();
-        if self.receiver.meets_silence() && self.level2.followers(view).next().is_some() {
-            if attempt.is_multiple_of(2) {
-                return from_level2(attempt / 2);
-            }
-            attempt /= 2;
-        }
         // Peers that save but cannot send may always have the newest snapshot, so the sources take
         // turns. The leader's link is the busiest.
         let rank = |&(from, id): &(ProcessId, SnapshotId)| {
@@ -279,15 +266,6 @@ impl Policy<'_> {
         };
         let holders = |id| self.sources.all().filter(move |(_, its)| its.snapshot == Some(id));
         let choices = offered.flat_map(|id| holders(id).map(move |(from, _)| (from, id)));
-        if let Some((from, id)) = choices.min_by_key(rank) {
-            return Some((from, Wanted::Stored(id)));
-        }
-        // A peer of level 2 does not know whether it has diverged, so it is asked last.
-        let is_source = |ability| ability >= SaveAbility::WithPause;
-        let mut savers = self.sources.for_scheduling(self.receiver.silent_sources(view), view);
-        if savers.any(|(_, its)| is_source(its.ability)) || is_source(self.ability(view)) {
-            return None;
-        }
-        from_level2(attempt)
+        choices.min_by_key(rank)
     }
 }

@@ -33,7 +33,6 @@ use super::saver::Saver;
 use super::scheduler::Scheduler;
 use super::shortcut::Shortcut;
 use super::sources::{can_save, Sources};
-use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::Receiver;
 use super::transfer::sender::Sender;
 
@@ -46,7 +45,6 @@ pub struct Policy<'a> {
     pub database: &'a Database,
     pub catalog: &'a Catalog,
     pub sources: &'a Sources,
-    pub level2: &'a Level2Peers,
     pub pause: &'a Pause,
     pub saver: &'a Saver,
     pub scheduler: &'a Scheduler,
@@ -81,7 +79,7 @@ impl Policy<'_> {
 
     pub fn database_state(&self, view: &View) -> DatabaseState {
         let is_installing = || {
-            self.receiver.is_receiving()
+            self.receiver.is_active()
                 || self.catalog.is_verifying()
                 || self.is_store_unknown(view)
                 || self.usable_stored(view).is_some()

@@ -4,9 +4,7 @@ use crate::ids::{LogIndex, ProcessId};
 use crate::replica::logs::history::Retained;
 use crate::replica::snapshot::context::View;
 use crate::replica::snapshot::sources::{can_save, may_save, serves_snapshot};
-use crate::types::snapshot::{
-    Advert, DatabaseState, Epoch, Need, OnStepDown, SaveAbility, SnapshotId,
-};
+use crate::types::snapshot::{Advert, DatabaseState, Epoch, OnStepDown, SaveAbility, SnapshotId};
 
 use super::{lowest, Policy, PERSISTENT_FAILURES};
 
@@ -48,7 +46,6 @@ impl Policy<'_> {
             && (has_diverged_peer || !self.database.has_undo() && needs_snapshot)
             && !self.catalog.is_usable(view)
             && !self.sources.all().any(is_source)
-            && self.level2.followers(view).next().is_none()
             && self.adoption.is_none()
             && self.database_state(view) == DatabaseState::Clean
             && self.ability(view) != SaveAbility::Unable
@@ -146,27 +143,17 @@ impl Policy<'_> {
         is_needed.then(|| self.count_sources(view, can_save))
     }
 
-    /// Some replica urgently needs a snapshot, and asks the followers of level 2 because no other saves.
-    pub fn asks_level2_followers(&self, view: &View) -> bool {
-        let is_urgent = |need: Option<Need>| need.is_some_and(|it| it.is_urgent);
-        self.level2.followers(view).next().is_some()
-            && (is_urgent(self.need(view)) || self.sources.any(|its| is_urgent(its.need)))
-            && self.saver.is_idle()
-            && !self.sources.any(|its| its.saving.is_some())
-    }
-
     fn count_sources(&self, view: &View, can_save: impl Fn(&Advert) -> bool) -> usize {
         let own = self.advert(view);
         let adverts = self.sources.all().map(|(_, advert)| advert).chain([&own]);
         let is_source =
             |its: &&Advert| serves_snapshot(its) || can_save(its) && !its.has_failed_save;
-        adverts.filter(is_source).count() + self.level2.source_count(view)
+        adverts.filter(is_source).count()
     }
 
     /// A connected peer can save, or has stored, a snapshot that is not marked as speculative.
     pub fn has_clean_peer(&self, view: &View) -> bool {
         self.sources.any(|advert| self.is_clean_source(advert, view))
-            || self.level2.followers(view).next().is_some()
     }
 
     pub(super) fn has_clean_source(&self, view: &View) -> bool {

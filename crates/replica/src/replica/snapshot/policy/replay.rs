@@ -31,7 +31,6 @@
 //!   used once it has taken over two seconds, or on a follower that is behind.
 //! - A host with its own files needs only shortcuts. It takes one while its Raft log is complete,
 //!   or if the size of a snapshot is known.
-//! - Replicas whose `raft.level_max` is below 11 are left out, although they save for others.
 //! - This compaction removes no entry that a member lacks, however long it has been away.
 //! - A follower loads only a clean snapshot that no check has put in doubt, while the leader has a
 //!   database and no other replica is loading. Until then it keeps replaying, with its quick
@@ -45,7 +44,6 @@ use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::context::View;
 use crate::replica::snapshot::scheduler::answer_ms;
 use crate::replica::snapshot::sources::can_save_reliably;
-use crate::replica::snapshot::transfer::receiver::Wanted;
 use crate::types::snapshot::{Advert, DatabaseState, Need, OnStepDown, ReplayAdvert, SnapshotId};
 
 use super::Policy;
@@ -192,7 +190,7 @@ impl Policy<'_> {
     }
 
     /// The transfer to start now, for a shortcut or for the replay mark.
-    pub fn replay_fetch(&self, view: &View) -> Option<(ProcessId, Wanted)> {
+    pub fn replay_fetch(&self, view: &View) -> Option<(ProcessId, SnapshotId)> {
         let (shortcut, stored) = (self.shortcut_index(view), self.catalog.index());
         let lowest = shortcut.unwrap_or(self.mark.index());
         let is_wanted = lowest > stored.unwrap_or_default()
@@ -213,7 +211,7 @@ impl Policy<'_> {
             (self.receiver.last_failure(from), Reverse(id), Some(from) == view.leader)
         };
         let offers = self.sound_offers().filter(|(_, id)| useful.contains(&id.index));
-        offers.min_by_key(rank).map(|(from, id)| (from, Wanted::Stored(id)))
+        offers.min_by_key(rank)
     }
 
     // Shortcuts.

@@ -1,7 +1,6 @@
 //! Whether this replica can save, and when it does.
 
-use crate::ids::{Level, LogIndex, ProcessId};
-use crate::replica::log_start::LogStart;
+use crate::ids::{LogIndex, ProcessId};
 use crate::replica::snapshot::adoption::Adoption;
 use crate::replica::snapshot::context::View;
 use crate::replica::snapshot::saver::Basis;
@@ -13,7 +12,7 @@ impl Policy<'_> {
     /// Neither the host nor the store is occupied, and the database is at the last applied entry.
     pub fn is_free(&self, view: &View) -> bool {
         self.saver.is_idle()
-            && !self.receiver.is_receiving()
+            && !self.receiver.is_active()
             && view.cursor.is_none()
             && !view.is_host_ahead
             && !view.check.occupies_host
@@ -139,7 +138,6 @@ impl Policy<'_> {
     pub fn has_saver(&self, view: &View) -> bool {
         self.ability(view) != SaveAbility::Unable
             || self.sources.any(|advert| advert.ability != SaveAbility::Unable)
-            || self.level2.followers(view).next().is_some()
             || self.receiver.index().is_some()
     }
 
@@ -176,7 +174,7 @@ impl Policy<'_> {
     }
 
     /// The mark of the snapshot that is about to be saved.
-    pub fn provenance(&self, start: &LogStart) -> Provenance {
+    pub fn provenance(&self) -> Provenance {
         match self.saver.basis() {
             Some(Basis::Adoption) if self.adoption.is_some_and(Adoption::resolves_difference) => {
                 match self.database.state(false) {
@@ -187,7 +185,7 @@ impl Policy<'_> {
             Some(Basis::Adoption) if self.adoption.is_some_and(Adoption::is_logged) => {
                 Provenance::Candidate
             }
-            Some(Basis::LastResort) if start.level >= Level::EPOCHS => Provenance::Speculative,
+            Some(Basis::LastResort) => Provenance::Speculative,
             _ => Provenance::Clean,
         }
     }
@@ -232,24 +230,5 @@ impl Policy<'_> {
             _ => Vec::new(),
         };
         (adverts, needs)
-    }
-
-    /// The ability that a save for a peer of level 2 requires. Such a peer asks every replica in
-    /// turn, so this one falls back only if no better source is in sight.
-    pub fn level2_threshold(
-        &self,
-        asker: ProcessId,
-        index: LogIndex,
-        is_overdue: bool,
-        view: &View,
-    ) -> SaveAbility {
-        let has_alternative =
-            self.catalog.index() >= Some(index) || self.level2.followers(view).any(|p| p != asker);
-        let own = self.ability(view);
-        if self.sources.any(|advert| advert.ability > own) || has_alternative && !is_overdue {
-            SaveAbility::Now
-        } else {
-            SaveAbility::LastResort
-        }
     }
 }

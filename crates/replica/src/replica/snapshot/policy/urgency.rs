@@ -29,7 +29,6 @@ impl Policy<'_> {
             || self.restart.is_some()
             || self.shortcut.target().is_some()
             || self.is_last_database
-            || self.level2.has_requests()
             || view.check.has_difference
             || view.compacts_by_snapshot && (self.catalog.needs_replacement() || cannot_restart())
     }

@@ -1,5 +1,5 @@
 use crate::ids::{LogIndex, Term};
-use crate::replica::snapshot::candidate::{CandidateHold, EarlierReleases};
+use crate::replica::snapshot::candidate::CandidateHold;
 use crate::replica::snapshot::context::{Actions, View};
 use crate::types::snapshot::SnapshotId;
 
@@ -64,12 +64,4 @@ fn a_released_candidate_is_supported_again_unless_its_replacement_has_begun() {
         hold.poll(Some(ID), Some(ID), &applied(2, 2, 100), &mut Actions::default());
         assert_eq!((hold.supports(ID), hold.has_released(ID)), (!is_replaced, is_replaced));
     }
-}
-
-#[test]
-fn a_leader_of_an_earlier_release_is_not_asked_and_its_adverts_must_expire() {
-    let mut hold = CandidateHold::default();
-    let view = |ms| View { earlier_releases: EarlierReleases::Leader, ..applied(ms, 2, 100) };
-    let polls = [0, 6_999, 7_000].map(|ms| poll(&mut hold, view(ms)));
-    assert_eq!(polls, [(0, false), (0, false), (0, true)]);
 }

@@ -33,16 +33,6 @@ fn the_newest_checkpoint_is_the_target_only_on_a_full_disk() {
 }
 
 #[test]
-fn the_entries_that_a_checkpoint_rewrites_do_not_trigger_the_next_one() {
-    let mut compaction = Compaction::default();
-    compaction.add_checkpoint(LogIndex(10), 1, 5_000);
-    compaction.set_log_bytes(5_999);
-    assert_eq!(compaction.checkpoint_allowance(LogIndex(11), 1_000), None);
-    compaction.set_log_bytes(6_000);
-    assert_eq!(compaction.checkpoint_allowance(LogIndex(11), 1_000), Some(500));
-}
-
-#[test]
 fn claimed_slots_are_judged_at_the_end_of_the_shards_log() {
     for (slots_in_shard, is_valid) in [(50, true), (49, false)] {
         let mut files = HostFiles::new(vec![(PartitionId(1), Slot(50))]);

@@ -1,6 +1,6 @@
 //! Saves in the background, and snapshots that depend on later entries.
 
-use crate::ids::{Level, LogIndex, PartitionId};
+use crate::ids::{LogIndex, PartitionId};
 use crate::replica::lineage::Lineage;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::StateMessage;
@@ -8,7 +8,7 @@ use crate::replica::output::KeptState;
 use crate::replica::snapshot::catalog::{Catalog, Stored};
 use crate::replica::snapshot::loader::Loader;
 use crate::replica::snapshot::saver::{Basis, Saver};
-use crate::replica::snapshot::transfer::receiver::{Receiver, Wanted};
+use crate::replica::snapshot::transfer::receiver::Receiver;
 use crate::types::samples::sample;
 use crate::types::snapshot::StoreTask::{self, Commit, CompleteAt};
 use crate::types::snapshot::{Draft, Job, SaveMode, SnapshotTask};
@@ -20,9 +20,9 @@ const JOB: Job = Job(1);
 const PART: PartitionId = PartitionId(0);
 
 /// A save at entry 100 whose callbacks have returned.
-fn in_background(mode: SaveMode, level: Level, basis: Basis) -> (Saver, Actions) {
+fn in_background(mode: SaveMode, basis: Basis) -> (Saver, Actions) {
     let (mut saver, mut out) = (Saver::new(0), Actions::default());
-    let (start, partitions) = (LogStart { level, ..log_start(100, 5) }, vec![PART]);
+    let (start, partitions) = (log_start(100, 5), vec![PART]);
     let draft = Draft { lineage: 1, start, partitions, expected_bytes: 0, expected_id: None };
     saver.request(LogIndex(100), basis, &at(0));
     saver.start(draft, mode, &at(0), &mut out);
@@ -52,7 +52,7 @@ fn dependent() -> Stored {
 
 #[test]
 fn a_scan_is_stored_once_the_entries_delivered_during_it_are_durably_committed() {
-    let (mut saver, mut out) = in_background(SaveMode::LiveScan, Level::WATERMARK, Basis::Clean);
+    let (mut saver, mut out) = in_background(SaveMode::LiveScan, Basis::Clean);
     assert!(saver.reads_database() && !saver.is_in_callbacks());
     saver.finished(JOB, &View { cursor: Some(LogIndex(120)), ..view(130, 0) }, &mut out);
     assert_eq!(store_tasks(&mut out), [CompleteAt(JOB, LogIndex(120))]);
@@ -66,12 +66,10 @@ fn a_scan_is_stored_once_the_entries_delivered_during_it_are_durably_committed()
 
 #[test]
 fn a_captured_point_and_a_scan_that_holds_delivery_depend_on_nothing() {
-    for (mode, level, basis) in [
-        (SaveMode::Captured, Level::WATERMARK, Basis::Paused),
-        (SaveMode::LiveScan, Level::EPOCHS, Basis::Clean),
-        (SaveMode::LiveScan, Level::WATERMARK, Basis::Adoption),
-    ] {
-        let (mut saver, mut out) = in_background(mode, level, basis);
+    for (mode, basis) in
+        [(SaveMode::Captured, Basis::Paused), (SaveMode::LiveScan, Basis::Adoption)]
+    {
+        let (mut saver, mut out) = in_background(mode, basis);
         assert_eq!(saver.is_in_callbacks(), mode == SaveMode::LiveScan);
         assert!(!saver.wants_pause());
         saver.finished(JOB, &view(130, 0), &mut out);
@@ -81,7 +79,7 @@ fn a_captured_point_and_a_scan_that_holds_delivery_depend_on_nothing() {
 
 #[test]
 fn a_cancelled_scan_keeps_the_host_paused_until_it_has_ended() {
-    let (mut saver, mut out) = in_background(SaveMode::LiveScan, Level::WATERMARK, Basis::Paused);
+    let (mut saver, mut out) = in_background(SaveMode::LiveScan, Basis::Paused);
     saver.cancel_scan("elected", &mut out);
     assert!(saver.wants_pause() && !saver.is_idle());
     saver.finished(JOB, &view(130, 130), &mut out);
@@ -92,7 +90,7 @@ fn a_cancelled_scan_keeps_the_host_paused_until_it_has_ended() {
 #[test]
 fn a_fetched_snapshot_replaces_the_stored_one_only_together_with_its_entries() {
     let (mut receiver, mut out, stored) = (Receiver::default(), Actions::default(), dependent());
-    receiver.fetch(FIRST, Wanted::Stored(stored.id), &at(0), &mut out);
+    receiver.fetch(FIRST, stored.id, &at(0), &mut out);
     receiver.manifest((FIRST, 1), stored.manifest, &at(0), &mut out);
     drain(&mut out);
     receiver.step((FIRST, 1), StateMessage::Ends(PART, 0), &view(119, 119), &mut out);
@@ -100,24 +98,6 @@ fn a_fetched_snapshot_replaces_the_stored_one_only_together_with_its_entries() {
     assert_eq!(store_tasks(&mut out), []);
     receiver.poll(&view(120, 120), &mut out);
     assert_eq!(store_tasks(&mut out), [Commit(Job(2))]);
-}
-
-#[test]
-fn a_snapshot_from_level_2_is_stored_beyond_the_log_only_for_a_missing_database() {
-    for has_gap in [false, true] {
-        let (mut receiver, mut out) = (Receiver::default(), Actions::default());
-        let view = |applied| View { is_durable: true, has_gap, ..view(applied, applied) };
-        receiver.fetch(FIRST, Wanted::Level2(LogIndex(100)), &view(100), &mut out);
-        let begins = StateMessage::Begins(Box::new(log_start(120, 5)), vec![PART]);
-        receiver.step((FIRST, 1), begins, &view(100), &mut out);
-        drain(&mut out);
-        receiver.step((FIRST, 1), StateMessage::Ends(PART, 0), &view(119), &mut out);
-        if !has_gap {
-            assert_eq!(store_tasks(&mut out), []);
-            receiver.poll(&view(120), &mut out);
-        }
-        assert_eq!(store_tasks(&mut out), [Commit(Job(2))]);
-    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::replica::message::{PeerMessage, StateMessage};
 use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::sources::Sources;
 use crate::replica::snapshot::transfer::entry_fetcher::EntryFetcher;
-use crate::replica::snapshot::transfer::receiver::{Receiver, Wanted};
+use crate::replica::snapshot::transfer::receiver::Receiver;
 use crate::replica::snapshot::transfer::sender::{Sender, LEVEL_2_WINDOW_BYTES};
 use crate::types::snapshot::StoreTask::{self, Commit};
 use crate::types::snapshot::{Advert, Manifest, Part, SnapshotMessage, SnapshotTask};
@@ -35,7 +35,7 @@ fn request(out: &mut Actions) -> (u64, Vec<(PartitionId, u64)>) {
 fn another_source_resumes_after_the_last_piece_that_arrived_in_order() {
     let (mut receiver, mut out, view) = (Receiver::default(), Actions::default(), at(0));
     let Stored { id, manifest, .. } = snapshot(30);
-    receiver.fetch(FIRST, Wanted::Stored(id), &view, &mut out);
+    receiver.fetch(FIRST, id, &view, &mut out);
     let transfer = (FIRST, request(&mut out).0);
     receiver.manifest(transfer, manifest, &view, &mut out);
     for offset in [0, 20] {
@@ -44,9 +44,9 @@ fn another_source_resumes_after_the_last_piece_that_arrived_in_order() {
     }
     assert!(!receiver.is_active());
 
-    receiver.fetch(SECOND, Wanted::Stored(id), &view, &mut out);
+    receiver.fetch(SECOND, id, &view, &mut out);
     assert_eq!(request(&mut out).1, [(PART, 10)]);
-    receiver.fetch(SECOND, Wanted::Stored(snapshot(31).id), &view, &mut out);
+    receiver.fetch(SECOND, snapshot(31).id, &view, &mut out);
     assert_eq!(request(&mut out).1, []);
 }
 
@@ -54,7 +54,7 @@ fn another_source_resumes_after_the_last_piece_that_arrived_in_order() {
 fn a_fetched_snapshot_is_committed_only_once_the_store_has_written_it() {
     let (mut receiver, mut out, view) = (Receiver::default(), Actions::default(), at(0));
     let Stored { id, manifest, .. } = snapshot(10);
-    receiver.fetch(FIRST, Wanted::Stored(id), &view, &mut out);
+    receiver.fetch(FIRST, id, &view, &mut out);
     let transfer = (FIRST, request(&mut out).0);
     receiver.manifest(transfer, manifest, &view, &mut out);
     for step in [StateMessage::Piece(PART, 0, vec![1; 10].into()), StateMessage::Ends(PART, 10)] {
@@ -73,7 +73,7 @@ fn a_snapshot_is_withheld_if_its_stalled_link_keeps_being_closed() {
     let mut attempt = |number: u64, idle_ms| {
         let mut id = snapshot(30).id;
         id.index = LogIndex(number);
-        receiver.fetch(FIRST, Wanted::Stored(id), &at(number * 10_000), &mut out);
+        receiver.fetch(FIRST, id, &at(number * 10_000), &mut out);
         receiver.interrupt("the connection was lost", &at(number * 10_000 + idle_ms), &mut out);
         receiver.withheld().map(|index| index.0)
     };
@@ -96,7 +96,7 @@ fn short_outages_do_not_cost_a_snapshot_that_was_arriving() {
     let (mut receiver, mut out) = (Receiver::default(), Actions::default());
     receiver.written(PartitionId(0), 10, &at(0), &mut out);
     let given_up = (1..20).find(|attempt| {
-        receiver.fetch(FIRST, Wanted::Stored(snapshot(30).id), &at(attempt * 3_000), &mut out);
+        receiver.fetch(FIRST, snapshot(30).id, &at(attempt * 3_000), &mut out);
         receiver.interrupt("the connection was lost", &at(attempt * 3_000 + 3_000), &mut out);
         receiver.withheld().is_some()
     });

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use raft::eraftpb::Entry;
 
-use crate::ids::{Level, Levels, LogIndex, ProcessId, Time};
+use crate::ids::{LogIndex, ProcessId, Time};
 use crate::types::snapshot::{Advert, SnapshotMessage};
 
 use crate::replica::snapshot::context::{Actions, View};
@@ -17,9 +17,7 @@ use crate::replica::snapshot::sources::Sources;
 const QUEUED_MIN: usize = 8;
 const QUEUED_MAX: usize = 32;
 /// The most batches in one answer, which bounds the receiver's memory.
-const ANSWER_MAX: usize = 64;
-/// A release before level 6 may discard the batches beyond these.
-const EARLIER_ANSWER_MAX: usize = 16;
+pub const ANSWER_MAX: usize = 64;
 /// Another peer is asked after this time, plus two round trips.
 const RETRY_MS: u64 = 1_000;
 /// A peer that has refused has advertised the reason after this time.
@@ -27,15 +25,6 @@ const REFUSED_MS: u64 = 50;
 
 /// The entries count as gone after this time, if their source has only lost its connection.
 const GIVE_UP_MS: u64 = 10_000;
-
-/// The most batches that a peer with these levels accepts in one answer.
-pub fn batches_per_answer(levels: Option<Levels>) -> usize {
-    if levels.is_some_and(|it| it.know(Level::HEALTH)) {
-        ANSWER_MAX
-    } else {
-        EARLIER_ANSWER_MAX
-    }
-}
 
 /// The entries that have arrived and the outstanding request.
 #[derive(Debug)]

@@ -2,9 +2,7 @@
 //!
 //! - `receiver.rs`, `sender.rs`: resumable transfers of a stored snapshot. Read these first
 //! - `entry_fetcher.rs`: the entries after a snapshot that the local log lacks
-//! - `level2.rs`: compatibility with peers that do not know adverts
 
 pub(super) mod entry_fetcher;
-pub(super) mod level2;
 pub(super) mod receiver;
 pub(super) mod sender;

@@ -15,7 +15,6 @@ use crate::types::snapshot::{
 
 use super::sender::WINDOW_BYTES_MAX;
 use crate::replica::snapshot::context::{Actions, View};
-use crate::replica::snapshot::scheduler::STALLED_SAVE_MS;
 
 /// A source that sends nothing for this long is replaced.
 const SILENCE_MS: u64 = 10_000;
@@ -27,19 +26,11 @@ const RESUME_MS: u64 = 60_000;
 /// After this many silent attempts in a row, a newer snapshot is preferred.
 const SILENCES_MAX: u32 = 2;
 
-/// What a source is asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wanted {
-    Stored(SnapshotId),
-    /// A peer of level 2 saves at this index or later, and streams the result without a manifest.
-    Level2(LogIndex),
-}
-
 #[derive(Debug)]
 struct Transfer {
     from: ProcessId,
     number: u64,
-    wanted: Wanted,
+    wanted: SnapshotId,
 }
 
 #[derive(Debug, Default)]
@@ -73,12 +64,8 @@ impl Download {
             || !out.try_commit(self.job, &self.draft.start, view);
     }
 
-    /// A peer of level 2 may have saved beyond the local log. A data directory that relied on that
-    /// snapshot could not rebuild its database if this replica had to continue alone.
     fn awaits_entries(&self, view: &View) -> bool {
-        let Draft { start, expected_id, .. } = &self.draft;
-        let must_join_log = expected_id.is_none() && view.is_durable && !view.has_gap;
-        start.complete_at > view.applied || must_join_log && start.index > view.applied
+        self.draft.start.complete_at > view.applied
     }
 
     fn received(&self) -> u64 {
@@ -92,8 +79,6 @@ pub struct Receiver {
     transfer: Option<Transfer>,
     download: Option<Download>,
     last_progress: Time,
-    /// The attempts that have failed since the last snapshot was stored.
-    attempts: u32,
     /// When each source last failed, unless it has sent a whole snapshot since.
     failed_sources: BTreeMap<ProcessId, Time>,
     /// The attempts that have ended in silence since data last arrived.
@@ -114,11 +99,6 @@ impl Receiver {
         self.transfer.is_some() || self.download.as_ref().is_some_and(Download::is_complete)
     }
 
-    /// Active, and not just waiting for a peer of level 2 that may well refuse.
-    pub fn is_receiving(&self) -> bool {
-        self.is_active() && self.index().is_some()
-    }
-
     /// The snapshot has arrived, and depends on entries that this replica has not applied.
     pub fn awaits_entries(&self, view: &View) -> bool {
         self.download.as_ref().is_some_and(|it| it.awaits_commit && it.awaits_entries(view))
@@ -128,21 +108,14 @@ impl Receiver {
         !self.is_active() && self.backoff.is_ready(view.now)
     }
 
-    pub fn attempts(&self) -> u32 {
-        self.attempts
-    }
-
     pub fn last_failure(&self, source: ProcessId) -> Option<Time> {
         self.failed_sources.get(&source).copied()
     }
 
-    /// The index of the snapshot that is being fetched, once it is known.
+    /// The index of the snapshot that is being fetched.
     pub fn index(&self) -> Option<LogIndex> {
-        match (&self.download, &self.transfer) {
-            (Some(download), _) => Some(download.draft.start.index),
-            (None, Some(Transfer { wanted: Wanted::Stored(id), .. })) => Some(id.index),
-            (None, _) => None,
-        }
+        let wanted = self.transfer.as_ref().map(|transfer| transfer.wanted.index);
+        self.download.as_ref().map(|download| download.draft.start.index).or(wanted)
     }
 
     /// The index of a snapshot that its sources offer and do not send.
@@ -183,19 +156,16 @@ impl Receiver {
 
     /// The source and the snapshot of a transfer that has delivered no data yet.
     pub fn awaited(&self) -> Option<(ProcessId, SnapshotId)> {
-        match self.transfer.as_ref().filter(|_| !self.has_data())? {
-            &Transfer { from, wanted: Wanted::Stored(id), .. } => Some((from, id)),
-            _ => None,
-        }
+        self.transfer.as_ref().filter(|_| !self.has_data()).map(|it| (it.from, it.wanted))
     }
 
-    fn wanted(&self, from: ProcessId, number: u64) -> Option<Wanted> {
+    fn wanted(&self, from: ProcessId, number: u64) -> Option<SnapshotId> {
         let transfer = self.transfer.as_ref()?;
         ((transfer.from, transfer.number) == (from, number)).then_some(transfer.wanted)
     }
 
-    pub fn fetch(&mut self, from: ProcessId, wanted: Wanted, view: &View, out: &mut Actions) {
-        if self.resumable().map(Wanted::Stored) != Some(wanted) {
+    pub fn fetch(&mut self, from: ProcessId, wanted: SnapshotId, view: &View, out: &mut Actions) {
+        if self.resumable() != Some(wanted) {
             self.cancel("another snapshot is fetched instead", out);
         }
         let number = out.new_job().0;
@@ -206,10 +176,7 @@ impl Receiver {
             let bytes = download.received();
             out.info(format!("resuming the snapshot transfer from {from} after {bytes} bytes"));
         }
-        match wanted {
-            Wanted::Stored(id) => out.send(view, from, SnapshotMessage::Fetch(number, id, offsets)),
-            Wanted::Level2(index) => out.send_step(from, number, StateMessage::Ask(index)),
-        }
+        out.send(view, from, SnapshotMessage::Fetch(number, wanted, offsets));
         (self.transfer, self.last_progress) = (Some(Transfer { from, number, wanted }), view.now);
     }
 
@@ -221,7 +188,7 @@ impl Receiver {
         out: &mut Actions,
     ) {
         let id = manifest.id();
-        if self.wanted(from, number) == Some(Wanted::Stored(id)) {
+        if self.wanted(from, number) == Some(id) {
             let draft = Draft {
                 lineage: manifest.lineage,
                 partitions: manifest.partitions(),
@@ -256,30 +223,19 @@ impl Receiver {
         view: &View,
         out: &mut Actions,
     ) {
-        let Some(wanted) = self.wanted(from, number) else { return };
+        if self.wanted(from, number).is_none() {
+            return;
+        }
         self.last_progress = view.now;
-        match (step, wanted) {
-            (StateMessage::Begins(start, mut partitions), Wanted::Level2(index))
-                if start.index >= index =>
-            {
-                let text =
-                    "runs an earlier release, which cannot tell whether its database has diverged";
-                out.warn("level 2", format!("the only snapshot source, {from}, {text}"));
-                partitions.sort_unstable();
-                partitions.dedup();
-                let (lineage, start) = (view.lineage, *start);
-                let draft =
-                    Draft { lineage, start, partitions, expected_bytes: 0, expected_id: None };
-                self.begin(from, draft, view, out);
-            }
-            (StateMessage::Refused(reason), _) => {
+        match step {
+            StateMessage::Refused(reason) => {
                 // An early refusal has cost nothing, so the next source is asked soon.
                 if self.download.is_none() && self.backoff.failures() >= 2 {
                     self.backoff.reset();
                 }
                 self.interrupt(&reason, view, out);
             }
-            (step, _) => {
+            step => {
                 if self.receive(step, view, out).is_none() {
                     self.interrupt("a piece is missing or out of order", view, out);
                 }
@@ -325,7 +281,7 @@ impl Receiver {
     pub fn stored(&mut self, view: &View, out: &mut Actions) -> Option<ProcessId> {
         let download = self.download.take()?;
         let (source, took_ms) = (download.source, view.ms_since(download.since));
-        (self.completed, self.last_duration_ms, self.attempts) = (self.completed + 1, took_ms, 0);
+        (self.completed, self.last_duration_ms) = (self.completed + 1, took_ms);
         self.failed_sources.remove(&source);
         self.backoff.reset();
         out.info(format!(
@@ -341,19 +297,10 @@ impl Receiver {
             download.try_commit(view, out);
         }
         let idle_ms = view.ms_since(self.last_progress);
-        let patience_ms = match self.transfer.as_ref().map(|transfer| transfer.wanted) {
-            // The source's host is saving, and may need longer than it was given last time.
-            Some(Wanted::Level2(_)) if self.download.is_some() => {
-                STALLED_SAVE_MS << self.attempts.min(6)
-            }
-            Some(_) => SILENCE_MS,
-            None if idle_ms >= RESUME_MS && !self.is_active() => {
-                return self.cancel("no source has resumed the transfer", out);
-            }
-            None => return,
-        };
-        if idle_ms >= patience_ms {
+        if self.transfer.is_some() && idle_ms >= SILENCE_MS {
             self.interrupt(&format!("no progress for {idle_ms} ms"), view, out);
+        } else if idle_ms >= RESUME_MS && !self.is_active() {
+            self.cancel("no source has resumed the transfer", out);
         }
     }
 
@@ -361,7 +308,7 @@ impl Receiver {
     pub fn interrupt(&mut self, reason: &str, view: &View, out: &mut Actions) {
         let Some(from) = self.source() else { return };
         self.failed_sources.insert(from, view.now);
-        if view.ms_since(self.last_progress) >= INTERRUPTED_SILENCE_MS && self.index().is_some() {
+        if view.ms_since(self.last_progress) >= INTERRUPTED_SILENCE_MS {
             self.silences = self.silences.saturating_add(1);
             if !self.silent_sources.contains(&from) {
                 self.silent_sources.push(from);
@@ -374,9 +321,6 @@ impl Receiver {
             if is_overdue && is_due && self.meets_silence() {
                 self.withheld = self.index();
             }
-        }
-        if self.download.is_some() && self.resumable().is_none() {
-            return self.fail(reason, view, out);
         }
         self.end_transfer(Some(reason), out);
         self.retry_later(
@@ -395,7 +339,6 @@ impl Receiver {
     }
 
     fn retry_later(&mut self, event: &str, view: &View, out: &mut Actions) {
-        self.attempts = self.attempts.wrapping_add(1);
         let delay_ms = self.backoff.fail(view.now, Cost::None);
         out.warn("fetch", format!("{event}; retrying in {delay_ms} ms"));
     }
@@ -435,7 +378,7 @@ impl Receiver {
             bytes: download.received(),
             total_bytes: download.draft.expected_bytes,
         });
-        self.is_receiving().then(|| progress.unwrap_or_default())
+        self.is_active().then(|| progress.unwrap_or_default())
     }
 
     pub fn progress(&self, view: &View) -> Option<Progress> {
@@ -443,7 +386,7 @@ impl Receiver {
             activity: Activity::Fetching,
             process: download.source,
             bytes: download.received(),
-            total_bytes: download.draft.expected_id.map(|_| download.draft.expected_bytes),
+            total_bytes: Some(download.draft.expected_bytes),
             elapsed_ms: view.ms_since(download.since),
         })
     }

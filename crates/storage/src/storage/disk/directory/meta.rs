@@ -16,20 +16,11 @@ use crate::storage::disk::files::OpenMode;
 use crate::storage::disk::directory::layout;
 use crate::storage::disk::DiskOptions;
 
-/// The layout of a log from entry 1 on.
-pub(in crate::storage::disk) const FORMAT: u64 = 1;
-/// The same, and a log start may be in it. Versions that know none refuse it by this number: to them a log that goes on behind
-/// one is damaged.
-pub(in crate::storage::disk) const FORMAT_WITH_LOG_START: u64 = 2;
-/// And checkpoints may be in it, with one of which it may begin.
-pub(in crate::storage::disk) const FORMAT_WITH_CHECKPOINTS: u64 = 3;
-/// The shard has reached level 7, whose entries and snapshots earlier releases would take for damage.
+/// Every directory that is opened gets this format. Each earlier one allows a subset of its contents.
+pub(in crate::storage::disk) const FORMAT: u64 = 7;
+/// Only from this format on can there be timestamps and findings.
 pub(in crate::storage::disk) const FORMAT_WITH_WATERMARK: u64 = 4;
-/// The shard has reached level 8, at which log starts and snapshots carry the findings of checks.
-pub(in crate::storage::disk) const FORMAT_WITH_ORIGINS: u64 = 5;
-/// The shard has reached level 9, at which entries may be compressed.
-pub(in crate::storage::disk) const FORMAT_WITH_COMPRESSION: u64 = 6;
-/// The shard has reached level 11, at which a checkpoint may need entries in earlier segments.
+/// Only from this format on can a checkpoint need entries in earlier segments. Before, it repeated them.
 pub(in crate::storage::disk) const FORMAT_WITH_LIGHT_CHECKPOINTS: u64 = 7;
 pub(in crate::storage::disk) const NAME: &str = "META";
 /// Far above what this version writes for 4,096 partitions, no two of them neighbours.
@@ -161,8 +152,8 @@ fn parse(text: &str, path: &Path) -> Result<Meta, DiskError> {
         return Err(damaged("its checksum is wrong"));
     }
     let format = number("format", 10)?;
-    if !(FORMAT..=FORMAT_WITH_LIGHT_CHECKPOINTS).contains(&format) {
-        return Err(DiskError::Format { path: path.to_path_buf(), found: format, expected: FORMAT_WITH_LIGHT_CHECKPOINTS });
+    if !(1..=FORMAT).contains(&format) {
+        return Err(DiskError::Format { path: path.to_path_buf(), found: format, expected: FORMAT });
     }
     Ok(Meta {
         format,

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use raft::eraftpb::{Entry, HardState};
+use raft::eraftpb::HardState;
 
 use super::model::{entries_write, entry, first_write, open, Model, DIRECTORY};
 use crate::ids::{LogIndex, PartitionId};
@@ -27,19 +27,11 @@ pub(super) fn entries(from: u64, last: u64) -> Vec<Write> {
     (from..=last).map(write).collect()
 }
 
-/// A log that has entries through `last` could begin behind `index`.
-pub(super) fn checkpoint(index: u64, last: u64) -> Write {
-    let entries: Vec<Entry> = (index + 1..=last).map(|at| entry(at, 1, payload(at))).collect();
+/// The log could begin after `index`.
+pub(super) fn checkpoint(index: u64) -> Write {
     let hard_state = Some(HardState { term: 1, commit: index, ..HardState::default() });
     let checkpoint = Some(Box::new(sample(index, 1)));
-    Write {
-        id: 1_000 + index,
-        checkpoint,
-        hard_state,
-        entries,
-        must_sync: true,
-        ..Write::default()
-    }
+    Write { id: 1_000 + index, checkpoint, hard_state, must_sync: true, ..Write::default() }
 }
 
 pub(super) fn cut(index: u64) -> Write {
@@ -93,10 +85,10 @@ fn cut_log(files: &SimulatedFiles) -> DiskLog {
     let (_, mut log) = open(files).unwrap();
     log.append(&[first_write()]).unwrap();
     log.append(&entries(1, 14)).unwrap();
-    log.append(&[checkpoint(10, 14)]).unwrap();
+    log.append(&[checkpoint(10)]).unwrap();
     keep(&log, 10).unwrap();
     log.append(&entries(15, 32)).unwrap();
-    log.append(&[checkpoint(30, 32)]).unwrap();
+    log.append(&[checkpoint(30)]).unwrap();
     keep(&log, 30).unwrap();
     log.append(&entries(33, 40)).unwrap();
     log.append(&[cut(10)]).unwrap();
@@ -141,7 +133,7 @@ fn whatever_is_left_of_the_segments_before_a_cut_the_log_is_whole_behind_it() {
     let (_, mut log) = open(&files).unwrap();
     log.append(&[first_write()]).unwrap();
     log.append(&entries(1, 34)).unwrap();
-    log.append(&[checkpoint(30, 34)]).unwrap();
+    log.append(&[checkpoint(30)]).unwrap();
     keep(&log, 30).unwrap();
     let before = files.copy();
     let old = segments(&before).split_off(0);
@@ -177,13 +169,13 @@ fn a_checkpoint_whose_database_came_to_nothing_gives_way_to_an_earlier_one() {
     let (_, mut log) = open(&files).unwrap();
     log.append(&[first_write()]).unwrap();
     log.append(&entries(1, 30)).unwrap();
-    log.append(&[checkpoint(30, 30)]).unwrap();
+    log.append(&[checkpoint(30)]).unwrap();
     log.append(&entries(31, 33)).unwrap();
-    log.append(&[checkpoint(25, 33)]).unwrap();
+    log.append(&[checkpoint(25)]).unwrap();
     keep(&log, 25).unwrap();
     let before = files.copy();
     log.append(&entries(34, 50)).unwrap();
-    log.append(&[checkpoint(48, 50)]).unwrap();
+    log.append(&[checkpoint(48)]).unwrap();
     keep(&log, 48).unwrap();
     log.append(&[cut(25)]).unwrap();
     drop(log);
@@ -214,7 +206,7 @@ fn a_part_of_the_log_that_is_gone_without_a_database_behind_it_is_an_error() {
     let (_, mut log) = open(&files).unwrap();
     log.append(&[first_write()]).unwrap();
     log.append(&entries(1, 34)).unwrap();
-    log.append(&[checkpoint(30, 34)]).unwrap();
+    log.append(&[checkpoint(30)]).unwrap();
     log.close().unwrap();
     let name = segments(&files)[1].file_name().unwrap().to_str().unwrap().to_owned();
     files.open_directory(Path::new(DIRECTORY)).unwrap().remove(&name).unwrap();
@@ -235,11 +227,11 @@ fn a_power_cut_leaves_the_log_and_a_whole_database_or_none() {
         // What follows a failure is not tried, as by a replica that stops.
         let mut acknowledged = 14;
         let _ = (|| {
-            log.append(&[checkpoint(10, 14)])?;
+            log.append(&[checkpoint(10)])?;
             keep(&log, 10)?;
             log.append(&entries(15, 20))?;
             acknowledged = 20;
-            log.append(&[checkpoint(20, 20)])?;
+            log.append(&[checkpoint(20)])?;
             keep(&log, 20)?;
             log.append(&[cut(10)])?;
             log.append(&entries(21, 22))?;
@@ -333,7 +325,7 @@ fn what_is_left_of_a_database_that_did_not_become_whole_is_removed() {
 #[test]
 fn a_checkpoint_that_would_change_the_log_is_refused_before_it_is_written() {
     let changed = |change: fn(&mut Write)| {
-        let mut write = checkpoint(10, 14);
+        let mut write = checkpoint(10);
         change(&mut write);
         write
     };
@@ -416,7 +408,7 @@ fn compaction_without_a_snapshot_creates_the_state_file_before_it_removes_a_segm
         let (_, mut log) = open(&files).unwrap();
         log.append(&[first_write()]).unwrap();
         log.append(&entries(1, 34)).unwrap();
-        log.append(&[checkpoint(30, 34)]).unwrap();
+        log.append(&[checkpoint(30)]).unwrap();
         files.stop_at(seed / 10 + 1);
         log.append(&[cut(30)]).unwrap();
         files.crash(seed);

@@ -19,8 +19,8 @@ use crate::types::log_start::LogStart;
 use crate::types::samples::sample;
 
 pub(super) fn light(index: u64) -> Write {
-    let start = LogStart { level: Level::LIGHT_CHECKPOINTS, ..sample(index, 1) };
-    Write { checkpoint: Some(Box::new(start)), must_sync: false, ..checkpoint(index, index) }
+    let start = LogStart { level: Level::CURRENT, ..sample(index, 1) };
+    Write { checkpoint: Some(Box::new(start)), must_sync: false, ..checkpoint(index) }
 }
 
 fn log_through(last: u64) -> (SimulatedFiles, DiskLog) {
@@ -108,7 +108,7 @@ fn a_later_leader_may_replace_any_part_of_the_tail_before_or_after_the_checkpoin
 #[test]
 fn a_power_cut_may_undo_any_removals_and_the_record_of_the_compaction() {
     let (files, mut log) = log_through(7);
-    log.append(&[checkpoint(6, 7)]).unwrap();
+    log.append(&[checkpoint(6)]).unwrap();
     log.append(&entries(8, 24)).unwrap();
     log.append(&[light(12), light(20)]).unwrap();
     log.append(&entries(25, 26)).unwrap();
@@ -182,7 +182,7 @@ fn a_start_and_the_scrubber_find_damage_in_any_record() {
 
 #[test]
 fn a_checkpoint_outside_the_log_or_with_entries_is_refused_before_it_is_written() {
-    let with_entries = Write { entries: checkpoint(31, 32).entries, ..light(31) };
+    let with_entries = Write { entries: checkpoint(31).entries, ..light(31) };
     for write in [light(13), light(33), with_entries] {
         let files = compacted();
         let (_, mut log) = open(&files).unwrap();
@@ -306,8 +306,7 @@ impl Run {
         self.writer.model = state.unwrap_or_else(|| panic!("{story}: found {found:?}")).clone();
         self.states = vec![self.writer.model.clone()];
         self.checkpoints = recovered.iter().flat_map(|it| &it.checkpoints).map(|it| it.0).collect();
-        found.start.is_some_and(|it| it.level == Level::LIGHT_CHECKPOINTS)
-            && numbers(&self.files)[0] > 1
+        found.start.is_some_and(|it| it.level == Level::CURRENT) && numbers(&self.files)[0] > 1
     }
 }
 

@@ -37,7 +37,7 @@ fn before_a_roll(durability: Durability) -> (SimulatedFiles, DiskLog) {
     let files = SimulatedFiles::new();
     let options = DiskOptions { prepare: Prepare::InBackground, durability, ..options() };
     let (_, mut log) = open_with(&files, options).unwrap();
-    log.append(&[first_write(), large(1), checkpoint(1, 1), large(2)]).unwrap();
+    log.append(&[first_write(), large(1), checkpoint(1), large(2)]).unwrap();
     assert_eq!(log.presence().unwrap().known[1].0, path(2));
     wait_until(|| files.paths().contains(&path(3)));
     (files, log)
@@ -53,7 +53,7 @@ fn hold(files: &SimulatedFiles, thread: &'static str) -> Arc<AtomicBool> {
 
 #[test]
 fn both_segments_are_synced_at_the_same_time_and_no_other_sync_is_awaited() {
-    for writes in [vec![large(3)], vec![checkpoint(2, 2), large(3)]] {
+    for writes in [vec![large(3)], vec![checkpoint(2), large(3)]] {
         let (files, mut log) = before_a_roll(Durability::Fsync);
         let shared = Arc::new((AtomicU32::new(0), AtomicBool::new(false)));
         let in_hook = shared.clone();
@@ -93,7 +93,7 @@ fn appends_do_not_wait_for_the_thread_that_removes_segments() {
     let release = hold(&files, "mako-raft-clean");
     for index in 3..20 {
         log.mark_synced();
-        log.append(&[large(index), checkpoint(index, index), cut(index)]).unwrap();
+        log.append(&[large(index), checkpoint(index), cut(index)]).unwrap();
     }
     assert!(files.paths().contains(&path(1)));
     release.store(true, SeqCst);
@@ -115,7 +115,7 @@ fn a_next_segment_that_is_deleted_is_made_again() {
 fn a_synced_checkpoint_does_not_vouch_for_a_segment_that_is_still_being_sealed() {
     let (files, mut log) = before_a_roll(Durability::Os);
     let release = hold(&files, "mako-raft-disk");
-    log.append(&[checkpoint(2, 2), large(3)]).unwrap();
+    log.append(&[checkpoint(2), large(3)]).unwrap();
     let written = files.fork();
     release.store(true, SeqCst);
     for seed in 0..64 {

@@ -80,13 +80,8 @@ fn salvage_with(path: &Path, contents: Option<Vec<u8>>) -> Result<Vec<Entry>, St
 
 #[test]
 fn any_damage_before_the_entries_after_the_snapshot_is_passed_and_any_other_is_refused() {
-    let checkpoints = [
-        None,
-        Some(checkpoint(12, 20)),
-        Some(checkpoint(16, 20)),
-        Some(light(12)),
-        Some(light(16)),
-    ];
+    let checkpoints =
+        [None, Some(checkpoint(12)), Some(checkpoint(16)), Some(light(12)), Some(light(16))];
     for (variant, checkpoint) in checkpoints.into_iter().enumerate() {
         let mut writes = vec![first_write()];
         writes.extend(entries(1, 20).into_iter().chain(checkpoint).chain(entries(21, 24)));

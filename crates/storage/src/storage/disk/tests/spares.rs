@@ -21,7 +21,7 @@ const SPAN: u64 = 19;
 fn write_span(log: &mut DiskLog, number: u64) -> Result<(), DiskError> {
     let (after, last) = (number * SPAN, (number + 1) * SPAN);
     log.append(&entries(after + 1, last))?;
-    log.append(&[checkpoint(last, last), cut(after)])
+    log.append(&[checkpoint(last), cut(after)])
 }
 
 fn write_spans(mut log: DiskLog, spans: u64) -> DiskLog {
@@ -65,7 +65,7 @@ fn a_log_that_was_unusually_long_keeps_only_the_spares_for_one_checkpoint() {
     let (files, mut log) = with_spares();
     for (after, last) in [(2 * SPAN, 9 * SPAN), (9 * SPAN, 16 * SPAN)] {
         log.append(&entries(after + 1, last)).unwrap();
-        log.append(&[checkpoint(last, last), cut(after)]).unwrap();
+        log.append(&[checkpoint(last), cut(after)]).unwrap();
     }
     assert!(named(&files, "spare-").len() > 30);
     write_span(&mut log, 16).unwrap();
