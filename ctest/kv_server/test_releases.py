@@ -95,8 +95,13 @@ def open_and_continue(directory, program, release, contents, digest, loads):
 
 
 def test_compare_and_set_waits_until_every_member_can_read_it(new_shard):
-    """A level of 9 keeps the shard at the format of 0.6.0, as a replica of that release does."""
-    shard = new_shard(level_max=9)
+    """After a restart of the shard, the format of a member that is away is not known."""
+    shard = new_shard()
+    shard.leader()
+    for replica in shard:
+        replica.stop()
+    for replica in shard[:2]:
+        replica.start()
     client = shard.leader().connect()
     requests = ["SET", "k", 1], ["SET", "k", 2, "IFEQ", 1], ["DELEX", "k"], ["INCR", "k"]
     replies = client.pipeline(*requests)

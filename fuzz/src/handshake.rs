@@ -44,7 +44,6 @@ fn identity() -> Identity {
         me: ProcessId(2),
         run: RunId(0x77),
         fingerprint: 0xabcd,
-        former: None,
         levels: Levels::OURS,
         required: Level::CURRENT,
         claims: Default::default(),

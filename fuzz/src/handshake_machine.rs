@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 
 use mako_raft::ids::{Level, Levels, ProcessId, RunId, Time};
 use mako_raft::transport::handshake::{
-    compare_files, Action, Claims, Dial, Environment, Established, Greeting, Identity, Input,
+    has_same_files, Action, Claims, Dial, Environment, Established, Greeting, Identity, Input,
     LinkState, Machine, NameTag, Policy, Purpose, Role, Stage, TlsMode, ANYONE, GREETING_BYTES,
     OTHER_SHARD,
 };
@@ -13,7 +13,6 @@ use mako_raft::transport::handshake::{
 const ME: ProcessId = ProcessId(1);
 const PEERS: [ProcessId; 2] = [ProcessId(0), ProcessId(2)];
 const FINGERPRINT: u64 = 1;
-const FORMER_FINGERPRINT: u64 = 2;
 const TOKEN: u64 = 3;
 const PEER_RUN: RunId = RunId(4);
 
@@ -99,7 +98,6 @@ fn policy(settings: u8) -> Policy {
         me: ME,
         run: RunId(5),
         fingerprint: FINGERPRINT,
-        former: (settings & 4 != 0).then_some(FORMER_FINGERPRINT),
         levels: Levels::OURS,
         required: Level::CURRENT,
         claims: Claims {
@@ -152,7 +150,7 @@ impl World {
                 && it.refusal.is_none()
                 && it.sender != OTHER_SHARD
                 && matches!(it.role, Role::Single | Role::Control)
-                && compare_files(&it, self.policy.identity).is_none();
+                && !has_same_files(&it, self.policy.identity);
             if is_unknown {
                 ANYONE
             } else {
@@ -183,7 +181,7 @@ impl World {
 
     fn check_established(&self, established: Established, theirs: Greeting) {
         let (identity, link) = (self.policy.identity, self.link(theirs.sender));
-        let is_ours = |it| it == FINGERPRINT || Some(it) == identity.former;
+        let is_ours = |it| it == FINGERPRINT;
         let is_same_shard = is_ours(theirs.fingerprint) || is_ours(theirs.holder);
         assert_eq!(theirs.refusal, None);
         let has_same_name = self.their_name.is_some() && self.their_name == self.policy.name;

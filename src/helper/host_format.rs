@@ -9,8 +9,8 @@ pub fn set_host_format(newest: u32) {
 }
 
 /// The newest format that the host may write: the lowest among the members, including learners. An
-/// absent member counts with its last report to this process, and one that was never heard as 0. The
-/// result is 0 until the shard has committed level 10. It waits for the event loop.
+/// absent member counts with its last report to this process, and one that was never heard as 0.
+/// It waits for the event loop.
 pub fn host_format() -> u32 {
     let groups = lifecycle::instance().and_then(|it| it.runtime.status().ok()).unwrap_or_default();
     let writable = groups.iter().map(|(_, status)| status.host_format.map_or(0, |it| it.writable));

@@ -10,9 +10,9 @@ use super::partition::IntakeLimits;
 use super::tls_threads::TlsConfig;
 use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
 use crate::memory::budget::Share;
-use crate::replica::{FormerMembers, Limits, ReplicaConfig, RestoreOrder, StartConfig, Timing};
-use crate::storage::disk::{Durability, MovedFrom};
-use crate::transport::{ClusterPeers, FormerFiles, PeerAddress, TransportConfig, TransportLimits};
+use crate::replica::{Limits, ReplicaConfig, StartConfig, Timing};
+use crate::storage::disk::Durability;
+use crate::transport::{ClusterPeers, PeerAddress, TransportConfig, TransportLimits};
 use crate::types::link::Compression;
 use crate::types::members::ShardName;
 use crate::types::snapshot::OnStepDown;
@@ -30,8 +30,6 @@ pub struct GroupConfig {
     pub voters: Vec<ProcessId>,
     /// The processes that only receive.
     pub learners: Vec<ProcessId>,
-    /// The members according to `raft.moved_from`.
-    pub former: Option<FormerMembers>,
     /// The process that queues logs before the first election.
     pub designated: Option<ProcessId>,
     /// The preferred leader at the start.
@@ -69,9 +67,7 @@ pub struct RuntimeConfig {
     /// The same with the addresses, which tells shards with equal names apart.
     pub addressed_fingerprint: u64,
     /// What those two were when the data directory was last used.
-    pub moved_from: Option<MovedFrom>,
-    /// The former configuration, which some peers may still have.
-    pub former: Option<FormerFiles>,
+    pub moved_from: Option<u64>,
     /// The host and port at which the others find this process.
     pub listen: (String, u16),
     /// See [`TransportConfig::listen_on`].
@@ -84,8 +80,6 @@ pub struct RuntimeConfig {
     pub groups: Vec<GroupConfig>,
     /// With `false`, it leaves the bootstrap and the first campaign to the others.
     pub campaign_at_start: bool,
-    /// See [`RestoreOrder`].
-    pub restore: Option<RestoreOrder>,
     /// The runtime adds the inquiries and the wall clock.
     pub start: StartConfig,
     /// Ticks and timeouts.
@@ -144,7 +138,6 @@ impl RuntimeConfig {
             me: self.me,
             run: self.run,
             fingerprint: self.fingerprint,
-            former: self.former.clone(),
             levels: self.levels,
             listen: self.listen.clone(),
             listen_on: self.listen_on.clone(),
@@ -168,14 +161,12 @@ impl RuntimeConfig {
             run: self.run,
             voters: group.voters.clone(),
             learners: group.learners.clone(),
-            former: group.former.clone(),
             members: self.members.as_ref().map(|members| members.table.clone()),
             partitions: group.partitions.clone(),
             own_partitions: group.own_partitions.clone(),
             designated: group.designated,
             preferred: group.preferred,
             campaign_at_start: self.campaign_at_start,
-            restore: self.restore.clone(),
             cluster: self.cluster.as_ref().map(|(_, peers)| peers.place.clone()),
             start: StartConfig {
                 inquires: true,

@@ -213,7 +213,7 @@ impl Parts {
         let context = ProfileContext {
             partitions: ids,
             on_step_down: config.snapshots.on_step_down,
-            has_other_voters: layout.voters.len() > 1 || layout.former.is_some(),
+            has_other_voters: layout.voters.len() > 1,
         };
         let parts = GroupParts {
             snapshots: Executor::new(

@@ -25,7 +25,6 @@ pub(super) fn config(data: &Path) -> RuntimeConfig {
         own_partitions: partitions,
         voters: vec![me],
         learners: Vec::new(),
-        former: None,
         designated: Some(me),
         preferred: Some(me),
     };
@@ -40,7 +39,6 @@ pub(super) fn config(data: &Path) -> RuntimeConfig {
         shard_fingerprint: 7,
         addressed_fingerprint: 8,
         moved_from: None,
-        former: None,
         // Nobody has to find it.
         listen: ("127.0.0.1".into(), 0),
         listen_on: Vec::new(),
@@ -48,7 +46,6 @@ pub(super) fn config(data: &Path) -> RuntimeConfig {
         peers: Vec::new(),
         groups: vec![group],
         campaign_at_start: true,
-        restore: None,
         start: Default::default(),
         timing: Timing::default(),
         limits: Limits::default(),

@@ -23,13 +23,10 @@ fn absolute(path: &Path) -> PathBuf {
 
 /// What the certificate of `process` must be valid for.
 pub fn subject(configuration: &Configuration, process: &Process) -> Subject {
-    let topology = &configuration.topology;
-    let former = configuration.former.iter().flat_map(|former| &former.processes);
-    let moved = former.filter(|former| former.id == process.id && former.host != process.host);
-    let all = topology.processes.iter().chain(&topology.taken_out);
+    let all = configuration.topology.processes.iter();
     Subject {
         process: process.name.clone(),
-        hosts: [process].into_iter().chain(moved).map(|it| it.host.clone()).collect(),
+        hosts: vec![process.host.clone()],
         others: all.filter(|other| other.id != process.id).map(|it| it.name.clone()).collect(),
     }
 }

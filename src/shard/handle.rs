@@ -356,8 +356,8 @@ impl Shard {
     /// of the local database is then linearizable. It works on the leader and on followers, and
     /// relies on no clock.
     ///
-    /// The result is [`Error::Unavailable`] after `timeout`, if the leader runs an earlier release,
-    /// or if the local database is unusable and cannot be reloaded.
+    /// The result is [`Error::Unavailable`] after `timeout`, or if the local database is unusable
+    /// and cannot be reloaded.
     ///
     /// The call only starts the barrier, so the compiler warns if nothing waits for it:
     ///
@@ -427,8 +427,8 @@ impl Shard {
     /// [declared](super::Declarations::with_format), including learners. An absent member counts with
     /// its last report to this process, and one that was never heard as 0, so the result can fall.
     ///
-    /// It is 0 until the shard has committed level 10, after the replica has ended, and on a learner
-    /// of partitions with different voters. It never blocks.
+    /// It is 0 after the replica has ended, and on a learner of partitions with different voters.
+    /// It never blocks.
     pub fn host_format(&self) -> u32 {
         self.state.host_format()
     }

@@ -29,7 +29,7 @@ pub(crate) struct LiveConfiguration {
 impl LiveConfiguration {
     pub fn new(configuration: Configuration) -> Self {
         let (topology, names) = (&configuration.topology, Names::new());
-        let processes = topology.processes.iter().chain(&topology.taken_out);
+        let processes = topology.processes.iter();
         names.extend(processes.map(|process| (process.id, process.name.clone())));
         let (table, has_one_group) = (topology.member_table(), topology.groups().len() == 1);
         let current = RwLock::new((Arc::new(configuration), table.clone()));

@@ -1,6 +1,5 @@
 //! From Mako's configuration to what the runtime needs.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -8,10 +7,10 @@ use crate::config::settings::{Durability, PreferredLeader, Settings};
 use crate::config::topology::{GroupLayout, Process};
 use crate::config::{Configuration, Topology};
 use crate::ids::{Levels, PartitionId, ProcessId, RunId};
-use crate::replica::{self, FormerMembers, Limits, StartConfig, Timing};
+use crate::replica::{Limits, StartConfig, Timing};
 use crate::runtime::{GroupConfig, RuntimeConfig, SnapshotConfig};
-use crate::storage::disk::{self, MovedFrom};
-use crate::transport::{FormerFiles, PeerAddress};
+use crate::storage::disk;
+use crate::transport::PeerAddress;
 
 use super::memory_plan::MemoryPlan;
 use super::run_id;
@@ -25,7 +24,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         .groups()
         .into_iter()
         .filter(|group| group.voters.contains(&me.id) || group.learners.contains(&me.id))
-        .map(|group| group_config(topology, configuration.former.as_ref(), settings, group))
+        .map(|group| group_config(topology, settings, group))
         .collect();
     let partitions = groups.iter().map(|group| group.own_partitions.len()).sum();
     let memory = MemoryPlan::new(settings, partitions, usable_memory());
@@ -38,10 +37,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         levels: Levels { max: settings.level_max, ..Levels::OURS },
         shard_fingerprint: topology.names_fingerprint,
         addressed_fingerprint: topology.fingerprint,
-        moved_from: configuration.former_fingerprints().map(|(addressed_fingerprint, shard_fingerprint)| {
-            MovedFrom { addressed_fingerprint, shard_fingerprint }
-        }),
-        former: configuration.former.as_ref().map(|former| former_files(former, me.id)),
+        moved_from: configuration.former_fingerprint(),
         listen: (me.host.clone(), me.listen_port),
         listen_on: listen_on(configuration, me),
         is_local_only: settings.tls.is_local_only(),
@@ -65,10 +61,6 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         max_log_bytes: size(settings.max_log_bytes),
         fragment_bytes: size(settings.fragment_bytes),
         disk: configuration.data_dir().map(|directory| (absolute(directory), durability(settings.durability))),
-        restore: settings.restore.as_ref().map(|order| replica::RestoreOrder {
-            survivor: order.survivor,
-            lineages: order.lineages.clone(),
-        }),
         start: StartConfig {
             bootstrap: settings.bootstrap_mode(),
             init_arguments: crate::config::description::command_arguments(configuration),
@@ -91,31 +83,13 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
     }
 }
 
-/// Where a place names no port, at that of this process: while it moves, at both.
+/// A place without a port gets that of this process.
 fn listen_on(configuration: &Configuration, me: &Process) -> Vec<(String, u16)> {
-    let former = configuration.former.iter().flat_map(|former| &former.processes);
-    let former_port = former.filter(|process| process.id == me.id).map(|process| process.listen_port);
-    let ports: BTreeSet<u16> = former_port.chain([me.listen_port]).collect();
     let places = configuration.settings.listen.iter();
-    let at_ports = |(host, port): &(String, Option<u16>)| {
-        let ports = port.map_or_else(|| ports.iter().copied().collect(), |port| vec![port]);
-        ports.into_iter().map(|port| (host.clone(), port)).collect::<Vec<_>>()
-    };
-    places.flat_map(at_ports).collect()
+    places.map(|(host, port)| (host.clone(), port.unwrap_or(me.listen_port))).collect()
 }
 
-fn former_files(former: &Topology, me: ProcessId) -> FormerFiles {
-    let place = |process: &Process| (process.host.clone(), process.listen_port);
-    let (own, others): (Vec<&Process>, Vec<_>) = former.processes.iter().partition(|process| process.id == me);
-    let peers = others.into_iter().map(|process| (process.id, process.host.clone(), process.listen_port));
-    FormerFiles {
-        fingerprint: former.greeted_fingerprint(),
-        listen: own.first().map(|process| place(process)),
-        peers: peers.collect(),
-    }
-}
-
-fn group_config(topology: &Topology, former: Option<&Topology>, settings: &Settings, group: GroupLayout) -> GroupConfig {
+fn group_config(topology: &Topology, settings: &Settings, group: GroupLayout) -> GroupConfig {
     let preferred = match settings.preferred_leader {
         PreferredLeader::Designated => group.designated,
         PreferredLeader::Nobody => None,
@@ -123,8 +97,6 @@ fn group_config(topology: &Topology, former: Option<&Topology>, settings: &Setti
             topology.process_of_site(site).filter(|process: &ProcessId| group.voters.contains(process))
         }
     };
-    let former_groups = former.iter().flat_map(|former| former.groups());
-    let former = former_groups.into_iter().find(|former| former.partitions == group.partitions);
     let is_own = |partition: &PartitionId| topology.site_of(*partition, topology.me).is_some();
     GroupConfig {
         id: group.id,
@@ -132,14 +104,13 @@ fn group_config(topology: &Topology, former: Option<&Topology>, settings: &Setti
         partitions: group.partitions,
         voters: group.voters,
         learners: group.learners,
-        former: former.map(|former| FormerMembers { voters: former.voters, learners: former.learners }),
         designated: group.designated,
         preferred,
     }
 }
 
 fn peers(topology: &Topology) -> Vec<PeerAddress> {
-    let others = topology.processes.iter().chain(&topology.taken_out).filter(|process| process.id != topology.me);
+    let others = topology.processes.iter().filter(|process| process.id != topology.me);
     others
         .map(|process| PeerAddress {
             id: process.id,
@@ -197,12 +168,10 @@ mod tests {
     use crate::runtime::Storage;
     use crate::storage::disk::simulated::SimulatedFiles;
     use crate::storage::disk::FileSystem;
-    use crate::transport::handshake::{explain_refusing, judge, Greeting, Identity};
+    use crate::transport::handshake::{judge, Greeting, Identity};
 
     #[test]
-    fn an_earlier_version_that_groups_by_partition_is_refused_with_the_name_of_the_setting() {
-        /// Of `raft6_shardidx0.yml` under `grouping: partition`, as earlier versions greet.
-        const GROUPED: u64 = 0xf0cc_21b4_bae4_598b;
+    fn the_option_for_groups_does_not_change_the_fingerprint() {
         let configured = |process: &str, groups: &str| {
             let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("configs/raft6_shardidx0.yml").display().to_string();
             let arguments = ["", "-f", &file, "-P", process, groups].map(String::from);
@@ -212,7 +181,6 @@ mod tests {
             me: config.me,
             run: config.run,
             fingerprint: config.fingerprint,
-            former: None,
             levels: config.levels,
             required: crate::ids::Level::CURRENT,
             claims: crate::transport::handshake::Claims { is_current: true, ..Default::default() },
@@ -220,11 +188,6 @@ mod tests {
         let ours = identity(&configured("localhost", "--raft-groups=multi"));
         let alike = identity(&configured("p1", "--raft-groups=single"));
         assert_eq!(judge(&Greeting::hello(alike, ours.me), ours, None, true), Ok(()));
-        let earlier = Identity { fingerprint: GROUPED, ..alike };
-        let hello = Greeting::hello(earlier, ours.me);
-        let refused = judge(&hello, ours, None, true).unwrap_err();
-        let line = explain_refusing(refused, ours, Some(&hello), 300);
-        assert!(line.contains("raft.grouping: partition (--raft-groups)"), "{line}");
     }
 
     #[test]

@@ -118,7 +118,7 @@ fn stand_in(configuration: &Configuration) -> Result<Configuration, Error> {
     }
     (settings.data_dir, settings.spill_bytes, settings.cluster) = (None, 0, None);
     settings.durability = Durability::Memory;
-    (settings.restore, settings.bootstrap) = (None, Some(BootstrapMode::Manual));
+    settings.bootstrap = Some(BootstrapMode::Manual);
     Ok(own)
 }
 

@@ -18,7 +18,6 @@ fn transport(config: RuntimeConfig, poll: &mio::Poll) -> Transport {
         me: config.me,
         run: config.run,
         fingerprint: config.fingerprint,
-        former: None,
         levels: config.levels,
         listen: config.listen,
         listen_on: Vec::new(),

@@ -74,7 +74,6 @@ finds! {
     an_ignored_refusal_is_found: IgnoreRefusal, Snapshots, 3..50;
     a_slot_delivered_twice_without_reload_is_found: ReloadUndoHost, Snapshots, 7..60;
     a_late_pause_without_a_resume_is_found: NoResumeIfLate, Snapshots, 5..50, "pause-callback,faulty-hosts", "";
-    a_member_taken_out_while_another_is_away_is_found: TakeOutTooSoon, Moving, 0..20;
     a_watermark_that_follows_the_fastest_partition_is_found: WatermarkOfFastest, Bank, 0..20;
     a_takeover_that_drops_nothing_is_found: TakeoverDropsNothing, Bank, 1..50;
     a_clean_stop_after_a_lost_log_is_found: KeepAllAfterLoss, Bank, 6..50;

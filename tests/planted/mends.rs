@@ -50,7 +50,6 @@ scenarios! {
     submitters_let_in_when_the_leader_restarted: LetInDuringCampaign, "12-", "p1  gate queues";
     submitters_let_in_when_the_preference_changed: LetInDuringCampaign, "17-", "gate queues";
     submitters_let_in_when_another_asked_to_lead: LetInDuringCampaign, "18-", "gate queues";
-    an_order_that_does_not_wait_for_its_survivor: FormDespiteOrder, "29-", "bootstrapped the shard";
     a_parent_generation_that_goes_on: ParentGoesOn, "34-", "started generation 2 with this process";
     a_second_call_that_begins_another_generation: RestoreAgain, "34-", "started generation 3 with this process";
     a_survivor_that_goes_on_beside_a_member_it_never_heard_of: RestoreTheLesser, "89-", "p1  warns: started generation 2";

@@ -151,21 +151,3 @@ fn empty_founders_do_not_bootstrap_while_a_later_member_dials_them() {
     }
     shut_down(empty.iter().chain([&c]).map(|it| &it.shard));
 }
-
-#[test]
-fn a_shard_with_raft_restore_and_no_data_does_not_bootstrap() {
-    let layout = Layout::new();
-    let order =
-        |name| layout.builder(name).set("restore", "b:0123456789abcdef").set("form_wait_ms", "50");
-    let replicas = NAMES.map(|name| start(&order(name)));
-    for replica in &replicas {
-        eventually(|| {
-            let advice =
-                replica.shard.report().replica.and_then(|it| it.advice).unwrap_or_default();
-            let is_waiting =
-                advice.contains("3 of 3") && advice.contains("raft.restore names process b");
-            is_waiting.then_some(()).ok_or(advice)
-        });
-    }
-    shut_down(replicas.iter().map(|it| &it.shard));
-}

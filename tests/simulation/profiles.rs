@@ -68,7 +68,6 @@ profiles! {
     a_survivor_forces_a_new_cluster: Rescue, 140..165, ForcedCluster;
     members_return_from_old_copies: OldCopy, 170..195, Forgotten, LossWatched;
     every_voter_is_replaced: Replaced, 200..220, Load;
-    the_files_change: Moving, 220..240, Election;
     hosts_save_and_load: Snapshots, 240..290, Save, Reload, Pause, FailedCallback, DamageFound;
     hosts_keep_their_own_files: OwnFiles, 570..600, Compaction, Load, Import, BatchEnded;
     members_change: Members, 290..325, Addition, Move, Removal;
@@ -190,7 +189,6 @@ fn every_rare_situation_is_reached() {
     let ranges = [
         (Failover, Bank, 0..100, "", ""),
         (AllReplaced, Members, 0..100, "", ""),
-        (MovedTwice, Moving, 1..400, "", ""),
         (LoneSurvivor, Rescue, 0..100, "", ""),
         (BlankMajority, Reckless, 0..100, "", ""),
         (SmallMixedShard, Mixed, 12..112, "", ""),

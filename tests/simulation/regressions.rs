@@ -5,7 +5,7 @@ use std::cell::Cell;
 use mako_raft::replica::output::Role;
 use mako_raft::types::snapshot::DatabaseState;
 
-use crate::script::{bank, process, serving, started, status, step_until};
+use crate::script::{process, serving, started, status, step_until};
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{ensure, Checked};
 use crate::sim::faults::{strike, Fault};
@@ -15,7 +15,6 @@ use crate::sim::process::Process;
 use crate::sim::situations::Situation;
 use crate::sim::table::Set;
 use crate::sim::trace::Detail;
-use crate::sim::world::files::render;
 use crate::sim::world::network::Line;
 use crate::sim::world::{MachineId, World};
 
@@ -212,51 +211,4 @@ fn a_former_leader_saves_in_place_of_a_clean_replica_with_a_hung_disk() -> Check
     };
     let world = (0..40).find_map(hand_over).expect("a former leader does not diverge");
     compacts_beside(world, 2, Situation::SaverOnHungDisk)
-}
-
-/// The new files of the other processes still name the removed ones in `raft.moved_from`.
-#[test]
-fn a_process_that_the_files_have_removed_does_not_hold_back_the_host_format() -> Checked {
-    let mut reached = 0;
-    for seed in 0..6 {
-        let mut world =
-            serving(Plan { voters: 5, ..bank(seed, &[Feature::Formats, Feature::Disks]) })?;
-        assert!(strike(&mut world, Fault::Move, 0)?);
-        world.expect("the files change", |it| !it.cx.shards[0].is_moving)?;
-        reached += usize::from(world.members(0).len() < 5);
-        world.kill(0, "crash");
-        world.start(0);
-        finish(&mut world)?;
-    }
-    assert!(reached > 0, "no shard has shrunk");
-    Ok(())
-}
-
-/// The silent one may return with its vote. The shard would then have no spare voter without it.
-#[test]
-fn the_files_remove_a_member_that_has_lost_its_data_before_one_that_is_silent() -> Checked {
-    for (silent, lost) in [(3, 4), (4, 3)] {
-        let mut world = serving(Plan { voters: 5, ..Plan::fixed(1, &[Feature::Disks]) })?;
-        world.is_operator_away = true;
-        let former = world.cx.shards[0].table.clone();
-        let file = render(&[0, 1, 2], &world, 1_000);
-        world.cx.shards[0].history.rendered(&file);
-        (world.cx.shards[0].is_moving, world.cx.shards[0].table) = (true, file.clone());
-        world.wipe(lost);
-        world.kill(silent, "crash");
-        for machine in 0..3 {
-            world.kill(machine, "it gets the new file");
-            let it = &mut world.machines[machine];
-            (it.file, it.former) = (Some(file.clone()), Some(former.clone()));
-        }
-        for machine in [lost, 0, 1] {
-            world.start(machine);
-        }
-        world.run_ms(2_000)?;
-        world.start(2);
-        let voters = |world: &World| status(world, 0).voters;
-        step_until(&mut world, 500, |it| voters(it).len() == 4);
-        assert_eq!(usize::from(voters(&world)[3].0), silent);
-    }
-    Ok(())
 }

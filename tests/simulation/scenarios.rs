@@ -70,11 +70,7 @@ scenarios! {
     s22_a_log_of_length_zero
     s23_removed_before_it_heard_of_its_admission
     s24_the_last_but_one_database_is_waited_for
-    s25_the_operators_order_at_start
-    s26_an_order_to_a_shard_that_lives
-    s27_a_durable_survivor_with_its_own_order
     s28_all_restart_and_the_designated_process_hears_nobody
-    s29_an_order_waits_for_its_survivor
     s30_full_of_what_was_never_committed
     s31_an_empty_majority_waits_behind_a_partition
     s32_the_drain_of_who_never_led
@@ -135,7 +131,7 @@ scenarios! {
     s89_survivors_that_start_again_compare_what_they_have
     s90_the_followers_end_before_their_leader
     s91_both_followers_stand_still_and_no_log_is_lost
-    s92_an_earlier_version_holds_the_level_back
+    s92_the_last_database_continues_without_the_witnesses
     s95_a_leader_dies_while_the_survivors_disks_stand
     s96_a_witness_loads_a_snapshot
     s97_a_follower_dies_while_it_saves

@@ -52,7 +52,6 @@ pub unsafe extern "C" fn mako_raft_cluster_set_accepts_channels(
 }
 
 /// Whether the leader of `shard` accepts channels from this host in the epoch of its last start.
-/// Both processes need level 10.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn mako_raft_cluster_accepts_channels(
     cluster: *const mako_raft_cluster,

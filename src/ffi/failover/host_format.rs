@@ -14,7 +14,7 @@ pub extern "C" fn mako_raft_set_host_format(newest: u32) {
 
 /// The newest format that the host may write: the lowest among the members, including learners. An
 /// absent member counts with its last report to this process, and one that was never heard as 0, so
-/// the result can fall. It is 0 until the shard has committed level 10, and before mako_raft_setup2.
+/// the result can fall. It is 0 before mako_raft_setup2.
 /// It waits for the library's event loop.
 #[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_host_format() -> u32 {

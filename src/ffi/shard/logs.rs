@@ -140,7 +140,7 @@ pub unsafe extern "C" fn mako_raft_shard_get_cluster(
 /// Returns once every log that was committed before this call has been applied here. A read of the
 /// local database is then linearizable. It works on the leader and on followers.
 ///
-/// Errors: MAKO_RAFT_UNAVAILABLE after the timeout, if the leader runs an earlier release, or if the
+/// Errors: MAKO_RAFT_UNAVAILABLE after the timeout, or if the
 /// local database is unusable and cannot be reloaded; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
 /// callback.
 #[unsafe(no_mangle)]

@@ -52,7 +52,7 @@ impl Group {
             is_unlisted: config.start.is_unlisted,
             is_only_group: config.groups.len() == 1,
             state: parts.state,
-            members: replica::processes(&layout.voters, &layout.learners, layout.former.as_ref()),
+            members: replica::processes(&layout.voters, &layout.learners),
             observer: config.members.as_ref().map(|members| members.observer.clone()),
             partitions: Partitions::new(parts.partitions, parts.chain),
             disk: parts.writer.map(Disk::new),

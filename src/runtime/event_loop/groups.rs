@@ -85,9 +85,6 @@ impl Groups {
                 TransportEvent::Up { peer, run } => {
                     self.shared_with(peer, |it| it.peer_up(peer, run))
                 }
-                TransportEvent::OtherFiles { peer, files } => {
-                    self.shared_with(peer, |it| it.peer_has_files(peer, files))
-                }
                 TransportEvent::Down { peer, .. } => {
                     self.shared_with(peer, |it| it.peer_down(peer))
                 }

@@ -134,9 +134,7 @@ impl Cluster {
                 return Err(ChannelError::EpochEnded)
             }
             None => "epoch 0 has no calls between shards",
-            Some(_) if !running.accepts_channels(shard) => {
-                "the host of its leader accepts none, or one of the two processes lacks level 10"
-            }
+            Some(_) if !running.accepts_channels(shard) => "the host of its leader accepts none",
             Some(leader) => {
                 return self
                     .0

@@ -17,9 +17,6 @@ pub struct Declarations {
 impl Declarations {
     /// The newest format of its own logs and snapshots that the host can read. The numbers are the
     /// host's, and the default is 0. [`crate::Shard::host_format`] says which it may write.
-    ///
-    /// Once every member has declared a format above 0, the shard moves to level 10, which rules out
-    /// a rollback to a release without that level.
     #[must_use]
     pub fn with_format(self, newest: u32) -> Self {
         Self { format: newest, ..self }

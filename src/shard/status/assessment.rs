@@ -56,7 +56,7 @@ fn remedy(shortfall: Shortfall) -> &'static str {
         Shortfall::FaultyLink => "Check the MTU of the paths from its machine, and its firewall",
         Shortfall::Undoing => "Wait until it has finished; if it does not, restart it",
         Shortfall::WrongCluster => "Restart it with the right raft.cluster",
-        Shortfall::AwaitsLevel => "Start and upgrade all replicas, and remove raft.level_max",
+        Shortfall::AwaitsLevel => "Start all replicas, or upgrade the leader",
         Shortfall::HungDisk => "Find out what blocks the disk of its raft.data_dir",
         Shortfall::ShortOfSpace => "Free or add space for its raft.data_dir; it continues by itself",
         Shortfall::NotVoting => "Wait until it has caught up",

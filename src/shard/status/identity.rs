@@ -15,8 +15,8 @@ const PROCESS: &str = "Mako-Raft-Process";
 /// One process of one shard.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// The shard's fingerprint, followed by that of the files in `raft.moved_from`.
-    shards: Vec<String>,
+    /// The shard's fingerprint. `None` stands for any shard.
+    shard: Option<String>,
     shard_name: Option<ShardName>,
     process: String,
 }
@@ -29,11 +29,8 @@ impl Identity {
 
     /// The same for a process that the files need not list.
     pub fn named(configuration: &Configuration, process: &str) -> Self {
-        // A bare fingerprint in `raft.moved_from` does not count: it only takes over a data
-        // directory, and the shard that the directory was copied from may still be running.
-        let topologies = [&configuration.topology].into_iter().chain(&configuration.former);
         Self {
-            shards: topologies.map(|topology| format!("{:016x}", topology.fingerprint)).collect(),
+            shard: Some(format!("{:016x}", configuration.topology.fingerprint)),
             shard_name: configuration.settings.shard_name.clone(),
             process: process.to_owned(),
         }
@@ -41,7 +38,7 @@ impl Identity {
 
     /// The same process in whichever shard runs at its address. Only for reading its status.
     pub fn in_any_shard(self) -> Self {
-        Self { shards: Vec::new(), ..self }
+        Self { shard: None, ..self }
     }
 
     /// The name of the process.
@@ -49,17 +46,16 @@ impl Identity {
         &self.process
     }
 
-    /// The fingerprints under which the shard is known, the current one first.
-    pub(super) fn shards(&self) -> &[String] {
-        &self.shards
+    /// The shard's fingerprint.
+    pub(super) fn shard(&self) -> Option<&str> {
+        self.shard.as_deref()
     }
 
     /// The header lines for a request to this replica, or for a reply from it.
     pub fn headers(&self) -> String {
         let name = self.shard_name.as_ref().map(|name| format!("{SHARD_NAME}: {name}\r\n"));
-        let shards = (!self.shards.is_empty()).then(|| self.shards.join(", "));
-        let shards = shards.map(|shards| format!("{SHARD}: {shards}\r\n")).unwrap_or_default();
-        format!("{shards}{}{PROCESS}: {}\r\n", name.unwrap_or_default(), self.process)
+        let shard = self.shard().map(|it| format!("{SHARD}: {it}\r\n")).unwrap_or_default();
+        format!("{shard}{}{PROCESS}: {}\r\n", name.unwrap_or_default(), self.process)
     }
 
     /// Checks the headers of an HTTP request or reply.
@@ -68,20 +64,11 @@ impl Identity {
     /// The message names another replica. The text is "OTHER, not to THIS".
     pub fn check(&self, message: &str) -> Result<(), String> {
         let process = header(message, PROCESS).unwrap_or(&self.process);
-        let shards = header(message, SHARD).map(|list| list.split(',').map(str::trim).collect());
-        let shards: Vec<&str> = shards.unwrap_or_default();
-        let (theirs, ours, is_same) = match header(message, SHARD_NAME)
-            .zip(self.shard_name.as_ref())
-        {
-            Some((theirs, ours)) => (theirs, ours.as_str(), theirs == ours.as_str()),
-            None if shards.is_empty() || self.shards.is_empty() => ("", "", true),
-            None => {
-                let (theirs, ours) = (shards[0], self.shards[0].as_str());
-                // During a move, either side may be the one that already has the new files.
-                (theirs, ours, shards.contains(&ours) || self.shards.iter().any(|it| it == theirs))
-            }
-        };
-        if !is_same {
+        // Release 0.7.0 appends the fingerprint of the files in `raft.moved_from`.
+        let shard = header(message, SHARD).and_then(|list| list.split(',').next());
+        let names = header(message, SHARD_NAME).zip(self.shard_name.as_ref().map(|it| it.as_str()));
+        let (theirs, ours) = names.or(shard.zip(self.shard())).unwrap_or_default();
+        if theirs != ours {
             let expected = &self.process;
             return Err(format!(
                 "{process:.255} of shard {theirs:.128}, not to {expected} of shard {ours}"
@@ -112,9 +99,8 @@ fn header<'a>(message: &'a str, name: &str) -> Option<&'a str> {
 mod tests {
     use super::*;
 
-    fn identity(process: &str, shards: &[&str]) -> Identity {
-        let shards = shards.iter().map(|&it| it.into()).collect();
-        Identity { shards, shard_name: None, process: process.into() }
+    fn identity(process: &str, shard: &str) -> Identity {
+        Identity { shard: Some(shard.into()), shard_name: None, process: process.into() }
     }
 
     fn check(own: &Identity, named: &Identity) -> Result<(), String> {
@@ -123,10 +109,10 @@ mod tests {
 
     #[test]
     fn another_process_or_shard_is_a_mismatch() {
-        let own = identity("p1", &["a"]);
+        let own = identity("p1", "a");
         assert_eq!(check(&own, &own), Ok(()));
-        assert_eq!(check(&own, &identity("p2", &["a"])).unwrap_err(), "p2, not to p1");
-        let error = check(&own, &identity("p1", &["b"])).unwrap_err();
+        assert_eq!(check(&own, &identity("p2", "a")).unwrap_err(), "p2, not to p1");
+        let error = check(&own, &identity("p1", "b")).unwrap_err();
         assert_eq!(error, "p1 of shard b, not to p1 of shard a");
         own.check("\r\nGET / HTTP/1.0\nmako-raft-process:p2\n\n").unwrap_err();
         own.check("HTTP/1.1 200 OK\r\n\r\nMako-Raft-Process: p2\r\n").expect("not a header");
@@ -134,20 +120,11 @@ mod tests {
 
     #[test]
     fn names_decide_if_both_sides_have_one() {
-        let named = |name: &str, shard| Identity {
-            shard_name: name.parse().ok(),
-            ..identity("p1", &[shard])
-        };
+        let named =
+            |name: &str, shard| Identity { shard_name: name.parse().ok(), ..identity("p1", shard) };
         assert_eq!(check(&named("x", "a"), &named("x", "b")), Ok(()));
-        assert_eq!(check(&named("x", "a"), &identity("p1", &["a"])), Ok(()));
+        assert_eq!(check(&named("x", "a"), &identity("p1", "a")), Ok(()));
         let error = check(&named("x", "a"), &named("y", "a")).unwrap_err();
         assert_eq!(error, "p1 of shard y, not to p1 of shard x");
-    }
-
-    #[test]
-    fn a_moving_shard_matches_its_former_files_but_not_another_successor() {
-        let (former, moved) = (identity("p1", &["a"]), identity("p1", &["b", "a"]));
-        assert_eq!((check(&former, &moved), check(&moved, &former)), (Ok(()), Ok(())));
-        check(&moved, &identity("p1", &["c", "a"])).unwrap_err();
     }
 }

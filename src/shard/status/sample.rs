@@ -126,7 +126,7 @@ impl<'a> Sample<'a> {
 
     /// Removes what is out of date.
     fn current(&self, mut peers: Vec<PeerView>) -> Vec<PeerView> {
-        // `raft.moved_from` may still name a process that has been removed and stopped.
+        // A process that has been removed and stopped is left out.
         peers.retain(|peer| {
             let is_member = |status: &Status| {
                 status.voters.iter().chain(&status.learners).any(|&it| it == peer.process)

@@ -100,7 +100,6 @@ fn identity(fingerprint: u64) -> Identity {
         me: ProcessId(1),
         run: RunId(7),
         fingerprint,
-        former: None,
         levels,
         required: Level::CURRENT,
         claims,

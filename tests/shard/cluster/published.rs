@@ -33,7 +33,6 @@ fn a_process_of_another_shard_is_refused_if_its_release_is_before_0_7_0() {
         me: ProcessId(0),
         run: RunId(7),
         fingerprint: 0,
-        former: None,
         levels: Levels::OURS,
         required: Level(0),
         claims: Claims::default(),

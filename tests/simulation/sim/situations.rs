@@ -144,8 +144,6 @@ table! {
             let mut founders = it.world.incarnations(it.life.shard).take(it.world.cx.plan.voters.into());
             it.serves() && founders.all(|founder| founder.member.is_some_and(|id| !it.status.voter_members.contains(&id)))
         },
-        MovedTwice "a shard serves after two changes of its files" =>
-            |it| it.serves() && it.life.former.is_some() && it.world.shard_of(it.life).history.tables().len() > 2,
         LoneSurvivor "a survivor serves alone" => |it| it.serves() && it.status.restored && it.status.voters.len() == 1,
         BlankMajority "a majority is empty after logs were committed" => |it| {
             it.life.account().logs() > 0 && blank_voters(it.world, it.life.shard, None).len() > it.world.voters(it.life.shard).len() / 2

@@ -5,7 +5,6 @@
 
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::{Gate, WaitsFor};
-use mako_raft::replica::RestoreOrder;
 use mako_raft::types::snapshot::{Activity, Progress};
 
 use super::checks::account::Totals;
@@ -228,12 +227,6 @@ fn control_process(world: &mut World, words: &[&str]) -> Result<bool, String> {
         }
         ["stop", who] => world.freeze(life(world, who)?),
         ["continue", who] => world.thaw(life(world, who)?),
-        ["order", who, "to", "restore", survivor] => {
-            let life = &world.lives[life(world, survivor)?];
-            let lineage = life.lineage.ok_or(format!("{survivor} belongs to no lineage"))?;
-            world.machines[machine(who)?].restore =
-                Some(RestoreOrder { survivor: life.me, lineages: vec![lineage] });
-        }
         _ => return Ok(false),
     }
     Ok(true)

@@ -135,7 +135,7 @@ pub fn resume(arguments: &Resume) -> Result<String, Unfinished> {
     let has_conflict = status.snapshot.as_ref().is_some_and(|it| it.conflict_index.is_some());
     let chooses_history = !is_halted(&status) && (contradiction.is_some() || has_conflict);
     if chooses_history && contradiction.is_none() {
-        let advice = "it or its leader runs an earlier release. Upgrade it, with its data";
+        let advice = "it has not compared its history with the leader's yet. Try again";
         return Err(format!("Cannot resume {name}: {advice}.").into());
     }
     if chooses_history && arguments.process.is_none() {

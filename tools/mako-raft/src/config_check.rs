@@ -174,7 +174,7 @@ fn conflicts(configuration: &Configuration) -> Vec<String> {
     warnings
 }
 
-/// A line for each process that is elsewhere, new or taken out.
+/// A line for each process that has moved.
 fn changes(former: &Topology, present: &Topology) -> String {
     let mut text = format!("fingerprint of the former files: {:016x}\n", former.fingerprint);
     let place = Process::peer_address;
@@ -182,21 +182,6 @@ fn changes(former: &Topology, present: &Topology) -> String {
         if place(before) != place(now) {
             let _ = writeln!(text, "{} moves from {} to {}", now.name, place(before), place(now));
         }
-    }
-    let (before, now) = (former.processes.len(), present.processes.len());
-    for process in present.processes.iter().skip(before) {
-        let _ = writeln!(
-            text,
-            "{} is new: start it after all other processes have these files",
-            process.name
-        );
-    }
-    for process in former.processes.iter().skip(now) {
-        let _ = writeln!(
-            text,
-            "{} is removed: stop it when the leader's log reports its removal",
-            process.name
-        );
     }
     text
 }

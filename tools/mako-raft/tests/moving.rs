@@ -1,5 +1,4 @@
-//! The steps of `docs/membership.md` with real replica processes under load: one moves, the shard grows to
-//! five, and shrinks again. No log is lost.
+//! "Move a stopped shard" in `docs/membership.md`, with real replica processes. No log is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
@@ -13,9 +12,9 @@ use std::time::{Duration, Instant};
 use harness::address::own_address;
 use harness::process::{self, Process};
 use mako_raft::helper::{self, CallbackRole};
-use mako_raft::shard::report::{Health, Report, Role};
+use mako_raft::shard::report::{Report, Role};
 
-use crate::replicas::{tool, Shard, GROWN};
+use crate::replicas::{tool, Shard, PROCESSES};
 
 const SOON: Duration = Duration::from_secs(60);
 /// Where a replica writes what it is given and what it accepts.
@@ -23,18 +22,10 @@ const RECORDS: &str = "MAKO_RAFT_TEST_RECORDS";
 const PARTITIONS: u32 = 2;
 
 fn start(shard: &Shard, process: usize, file: &str) -> Replica {
-    let name = GROWN[process];
+    let name = PROCESSES[process];
     let mut command = shard.replica(name, file);
     command.env("MAKO_RAFT_BOOTSTRAP", "auto");
     Replica(Process::spawn(command.env(RECORDS, shard.path(name)).stdin(Stdio::piped())))
-}
-
-/// What the operator types between two steps, until all processes of the file are well, and the
-/// leader has so many voters.
-fn wait_until_whole(shard: &Shard, file: &str, voters: usize) {
-    let has_voters =
-        |leader: &Report| leader.replica.as_ref().is_some_and(|it| it.voters.len() == voters);
-    wait_for_leader(shard, file, &format!("{voters} voters"), has_voters);
 }
 
 fn wait_for_leader(shard: &Shard, file: &str, what: &str, condition: impl Fn(&Report) -> bool) {
@@ -53,19 +44,9 @@ fn wait_for_leader(shard: &Shard, file: &str, what: &str, condition: impl Fn(&Re
     }
 }
 
-/// New files for these, one at a time: the next one when all of the file in `shown` are there again,
-/// with so many voters.
-fn give_to_each(shard: &Shard, running: &mut [Replica], file: &str, shown: (&str, usize)) {
-    for (process, replica) in running.iter_mut().enumerate().rev() {
-        replica.end();
-        *replica = start(shard, process, file);
-        wait_until_whole(shard, shown.0, shown.1);
-    }
-}
-
 /// The logs that the present life of a process was given, by partition and slot.
 fn streams(shard: &Shard, process: usize) -> BTreeMap<(u32, u64), String> {
-    let text = std::fs::read_to_string(shard.path(GROWN[process]).with_extension("given"));
+    let text = std::fs::read_to_string(shard.path(PROCESSES[process]).with_extension("given"));
     let text = text.unwrap_or_default();
     let whole = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
     let fields = whole.map(|line| line.trim_end().splitn(3, ' ').collect::<Vec<_>>());
@@ -75,7 +56,7 @@ fn streams(shard: &Shard, process: usize) -> BTreeMap<(u32, u64), String> {
 
 fn accepted(shard: &Shard) -> BTreeSet<String> {
     let read = |name: &str| std::fs::read_to_string(shard.path(name).with_extension("accepted"));
-    let texts = GROWN.iter().filter_map(|name| read(name).ok()).collect::<String>();
+    let texts = PROCESSES.iter().filter_map(|name| read(name).ok()).collect::<String>();
     texts.lines().map(str::to_owned).collect()
 }
 
@@ -139,38 +120,20 @@ fn be_one_if_told() {
 }
 
 #[test]
-fn a_process_moves_and_the_shard_grows_and_shrinks_under_load_without_a_lost_log() {
+fn a_stopped_shard_moves_to_other_addresses_without_a_lost_log() {
     be_one_if_told();
     let shard = Shard::new();
-    let mut hosts = [shard.host.as_str(); 5];
-    shard.write("first.yml", &hosts[..3], "");
-    let mut running: Vec<Replica> = (0..3).map(|at| start(&shard, at, "first.yml")).collect();
-    wait_until_whole(&shard, "first.yml", 3);
-
     let elsewhere = own_address();
-    hosts[1] = &elsewhere;
-    shard.write("moved.yml", &hosts[..3], "raft: {moved_from: first.yml}");
-    give_to_each(&shard, &mut running, "moved.yml", ("moved.yml", 3));
-
-    shard.write("grown.yml", &hosts[..5], "raft: {moved_from: moved.yml}");
-    give_to_each(&shard, &mut running, "grown.yml", ("moved.yml", 3));
-    running.extend((3..5).map(|process| start(&shard, process, "grown.yml")));
-    wait_until_whole(&shard, "grown.yml", 5);
-
-    shard.write("shrunk.yml", &hosts[..3], "raft: {moved_from: grown.yml}");
-    // Who goes stays a member until the last one that stays has the files.
-    let (last, others) = running[..3].split_first_mut().unwrap();
-    for (replica, process) in others.iter_mut().zip(1..) {
-        replica.end();
-        *replica = start(&shard, process, "shrunk.yml");
-        wait_until_whole(&shard, "shrunk.yml", 5);
+    shard.write("first.yml", &[shard.host.as_str(); 3], "");
+    shard.write("moved.yml", &[elsewhere.as_str(); 3], "raft: {moved_from: first.yml}");
+    shard.write("plain.yml", &[elsewhere.as_str(); 3], "");
+    let mut running = Vec::new();
+    for file in ["first.yml", "moved.yml", "plain.yml"] {
+        running.iter_mut().for_each(Replica::end);
+        let before = accepted(&shard).len();
+        running = (0..3).map(|at| start(&shard, at, file)).collect();
+        wait_for_leader(&shard, file, "loaded", |_| accepted(&shard).len() > before + 400);
     }
-    last.end();
-    *last = start(&shard, 0, "shrunk.yml");
-    wait_until_whole(&shard, "shrunk.yml", 3);
-    running.drain(3..).for_each(|mut replica| replica.end());
-    wait_until_whole(&shard, "shrunk.yml", 3);
-    wait_for_leader(&shard, "shrunk.yml", "healthy", |leader| leader.health == Health::Healthy);
 
     File::create(shard.path("quiet")).unwrap();
     let accepted = accepted(&shard);

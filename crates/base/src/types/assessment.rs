@@ -187,7 +187,9 @@ impl fmt::Display for Shortfall {
             Self::FaultyLink => "has stepped down because its entries did not reach the others",
             Self::Undoing => "has not undone its dropped transactions",
             Self::WrongCluster => "has the wrong cluster file, or none",
-            Self::AwaitsLevel => "has a host with a watermark, which needs level 7 on every member",
+            Self::AwaitsLevel => {
+                "has a host with a watermark, which waits for the level of the shard"
+            }
             Self::HungDisk => "has a disk that does not finish its writes",
             Self::ShortOfSpace => "is short of disk space",
         })

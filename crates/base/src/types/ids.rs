@@ -106,18 +106,6 @@ impl fmt::Display for ProcessId {
     }
 }
 
-/// The files that another process of the shard was started with, as against this one's.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Files {
-    /// They say the same.
-    #[default]
-    Same,
-    /// Those that this one's follow.
-    Former,
-    /// Those that follow this one's.
-    Later,
-}
-
 /// One start of one process: a random number, never zero, never used twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RunId(pub u64);

@@ -168,7 +168,7 @@ pub enum PeerMessage {
     Report(Report),
     /// A follower asks the leader to put this into the log.
     Prefer(Preference),
-    /// An operator lets the receiver continue this lineage alone.
+    /// It is ignored. Release 0.7.0 sends it for its setting `raft.restore`.
     Restore(u64),
     /// The sender would campaign: what does the receiver have? To processes of level 1 and later.
     AskFitness(Fitness),

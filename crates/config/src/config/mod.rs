@@ -46,7 +46,7 @@ use settings::MovedFrom;
 pub struct Configuration {
     /// Who replicates what.
     pub topology: Topology,
-    /// The shard as processes know it that still have the files which `raft.moved_from` names.
+    /// The shard according to the files that `raft.moved_from` names.
     pub former: Option<Topology>,
     /// The `raft` section and its environment variables.
     pub settings: Settings,
@@ -77,13 +77,11 @@ impl Configuration {
         self.settings.control_port.or_else(mako)
     }
 
-    /// Of the shard before its hosts, ports or processes changed, as `raft.moved_from` says: with them, and without them where
-    /// the former files are there.
-    pub fn former_fingerprints(&self) -> Option<(u64, Option<u64>)> {
-        match (&self.former, &self.settings.moved_from) {
-            (Some(former), _) => Some((former.fingerprint, Some(former.names_fingerprint))),
-            (None, Some(MovedFrom::Fingerprint(fingerprint))) => Some((*fingerprint, None)),
-            _ => None,
+    /// That of the shard before its hosts or ports changed, according to `raft.moved_from`.
+    pub fn former_fingerprint(&self) -> Option<u64> {
+        match self.settings.moved_from {
+            Some(MovedFrom::Fingerprint(fingerprint)) => Some(fingerprint),
+            _ => self.former.as_ref().map(|former| former.fingerprint),
         }
     }
 
@@ -169,7 +167,7 @@ fn configure(
         Err(error) if is_named => (shard::topology(&sections, None)?, Some(error)),
         topology => (topology?, None),
     };
-    let (mut topology, odd) = topology;
+    let (topology, odd) = topology;
     misplaced::check_names(&sections, &topology)?;
     warnings.extend(odd);
     warnings.extend(mode::warnings(&sections.mode));
@@ -192,16 +190,14 @@ fn configure(
         let replication = error::quoted(replication);
         warnings.push(format!("command line: --replication: {replication} is ignored; this library replicates over raft"));
     }
-    let (former, may_follow) = match &settings.moved_from {
-        Some(MovedFrom::Files(files)) => former::read(files, &topology, &sections, environment).map(|(it, checked)| (Some(it), checked))?,
-        _ => (None, Ok(())),
+    let former = match &settings.moved_from {
+        Some(MovedFrom::Files(files)) => Some(former::read(files, &topology, &sections, environment)?),
+        _ => None,
     };
-    let behind = topology.processes.len();
-    topology.taken_out = former.iter().flat_map(|former| former.processes.iter().skip(behind)).cloned().collect();
     let files = Configuration { topology, former, settings, arguments, warnings, members_file: None };
     let mut configuration = members::resolve(files, embedded, me.is_some(), environment)?;
-    if configuration.topology.table.is_none() {
-        may_follow?;
+    if configuration.former.is_some() && me.is_some() && configuration.settings.data_dir.is_none() {
+        return Err(former::needs_data_directory(&configuration.arguments.files));
     }
     configuration.warnings.extend(configuration.no_status_port().or_else(|| configuration.taken_status_port()));
     Ok(configuration)

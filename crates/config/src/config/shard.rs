@@ -36,7 +36,7 @@ pub(super) fn topology(sections: &Sections, me: Option<&str>) -> Result<(Topolog
     let Shard { processes, sites, partitions, .. } = shard;
     let fingerprint = fingerprint(&processes, &sites, &partitions);
     let names_fingerprint = fingerprint_of_names(&processes, &sites, &partitions);
-    let topology = Topology { processes, sites, partitions, me, fingerprint, names_fingerprint, taken_out: Vec::new(), table: None };
+    let topology = Topology { processes, sites, partitions, me, fingerprint, names_fingerprint, table: None };
     let mut odd = warnings(sections, &topology);
     odd.extend(merged_partitions_warning(&sections.rows));
     Ok((topology, odd))

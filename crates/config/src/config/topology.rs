@@ -27,8 +27,6 @@ pub struct Topology {
     pub fingerprint: u64,
     /// The same without hosts and ports. A data directory bears it too: with other names it is another shard's, even if that moved.
     pub names_fingerprint: u64,
-    /// Processes behind [`Topology::processes`] that only the former files have, where `raft.moved_from` names those.
-    pub taken_out: Vec<Process>,
     /// The member table that this was built from; `None` if it was built from the files. The fingerprints are then those that
     /// the shard had before its first membership change.
     pub table: Option<Arc<MemberTable>>,
@@ -202,10 +200,9 @@ impl Topology {
         &self.processes[self.processes.binary_search_by_key(&id, |process| process.id).expect("a process of this topology")]
     }
 
-    /// The name of a process of the present or the former files.
+    /// The name of a process.
     pub fn name_of(&self, id: ProcessId) -> &str {
-        let mut all = self.processes.iter().chain(&self.taken_out);
-        all.find(|process| process.id == id).map_or("unknown", |process| &process.name)
+        self.processes.iter().find(|process| process.id == id).map_or("unknown", |process| &process.name)
     }
 
     /// The site with this id, which must come from this topology.

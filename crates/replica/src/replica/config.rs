@@ -41,8 +41,6 @@ pub struct ReplicaConfig {
     pub voters: Vec<ProcessId>,
     /// Processes that receive everything and count for nothing.
     pub learners: Vec<ProcessId>,
-    /// Who both were by the files that the shard had before, where some processes may still have those.
-    pub former: Option<FormerMembers>,
     /// The member table at the start. With `None`, membership changes are refused.
     pub members: Option<Arc<MemberTable>>,
     /// The group's partitions.
@@ -62,8 +60,6 @@ pub struct ReplicaConfig {
     pub older: Option<Box<dyn OlderEntries>>,
     /// Holds the backlog of a save or a load; `None` if the log is durable or spilling is off.
     pub spill: Option<Box<dyn Spill>>,
-    /// The operator's act, given to this process at its start.
-    pub restore: Option<RestoreOrder>,
     /// Present if the shard belongs to a cluster.
     pub cluster: Option<Place>,
     /// How this process comes to its lineage.
@@ -105,24 +101,9 @@ pub struct StartConfig {
     pub avoids_shards_on_disk: bool,
 }
 
-/// The members according to the shard's previous configuration files.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FormerMembers {
-    /// As [`ReplicaConfig::voters`].
-    pub voters: Vec<ProcessId>,
-    /// As [`ReplicaConfig::learners`].
-    pub learners: Vec<ProcessId>,
-}
-
-/// The members according to either the current or the previous files.
-pub fn processes(
-    voters: &[ProcessId],
-    learners: &[ProcessId],
-    former: Option<&FormerMembers>,
-) -> Vec<ProcessId> {
-    let former = former.iter().flat_map(|former| former.voters.iter().chain(&former.learners));
-    let all: BTreeSet<ProcessId> = voters.iter().chain(learners).chain(former).copied().collect();
-    all.into_iter().collect()
+/// All members, in the order of their ids.
+pub fn processes(voters: &[ProcessId], learners: &[ProcessId]) -> Vec<ProcessId> {
+    BTreeSet::from_iter(voters.iter().chain(learners).copied()).into_iter().collect()
 }
 
 impl ReplicaConfig {
@@ -139,7 +120,7 @@ impl ReplicaConfig {
     /// The member table replaces the members from the files.
     pub(super) fn set_members(&mut self, table: &MemberTable) {
         let ids = |votes: bool| table.members.iter().filter(|it| it.is_voter() == votes).map(|it| it.id).collect();
-        (self.voters, self.learners, self.former) = (ids(true), ids(false), None);
+        (self.voters, self.learners) = (ids(true), ids(false));
         if self.designated.is_some_and(|process| table.get(process).is_none()) {
             self.designated = self.voters.first().copied();
         }
@@ -154,60 +135,18 @@ impl ReplicaConfig {
         self.preferred = if self.start.prefers_designated { self.designated } else { self.preferred.and_then(same) };
     }
 
-    /// The voting processes of the present and the former files.
-    pub(super) fn founders(&self) -> Vec<ProcessId> {
-        let former = self.former.iter().flat_map(|former| &former.voters);
-        let gone = former.filter(|process| !self.voters.contains(process));
-        self.voters.iter().chain(gone).copied().collect()
-    }
-
-    /// The files disagree on the number of voters, so two majorities may not overlap. The first election then needs all voters.
-    pub(super) fn begins_with_all(&self) -> bool {
-        let former = self.former.as_ref().map(|former| former.voters.len());
-        former.is_some_and(|former| former != self.voters.len())
-    }
-
     /// The number of voters that the first election needs.
     pub(super) fn founding_quorum(&self) -> usize {
-        let founders = self.founders().len();
-        if self.begins_with_all() {
-            founders
-        } else {
-            majority_of(founders)
-        }
-    }
-
-    /// The smallest such number under either set of files.
-    pub(super) fn least_quorum(&self) -> usize {
-        let former = self.former.as_ref().map_or(usize::MAX, |former| former.voters.len());
-        majority_of(former.min(self.voters.len()))
+        majority_of(self.voters.len())
     }
 
     pub(super) fn belongs(&self, process: ProcessId) -> bool {
         self.voters.contains(&process) || self.learners.contains(&process)
     }
-
-    /// The former files lack it.
-    pub(super) fn is_new(&self, process: ProcessId) -> bool {
-        let had = |former: &FormerMembers| {
-            former.voters.contains(&process) || former.learners.contains(&process)
-        };
-        self.former.as_ref().is_some_and(|former| !had(former))
-    }
 }
 
 pub(super) fn majority_of(voters: usize) -> usize {
     voters / 2 + 1
-}
-
-/// After too many were lost at once: who may go on alone, and from what.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RestoreOrder {
-    /// The process that has the log.
-    pub survivor: ProcessId,
-    /// The lineages that it may continue; one per group. The next generation has another id, so an order
-    /// that is left in a file does nothing the second time.
-    pub lineages: Vec<u64>,
 }
 
 /// Times in milliseconds (contract section 8).

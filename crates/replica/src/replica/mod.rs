@@ -61,9 +61,7 @@ mod transfer;
 
 pub use amount::{Allowance, Amount};
 pub use config::processes;
-pub use config::{
-    FormerMembers, Limits, NotResumed, Recovered, ReplicaConfig, RestoreOrder, StartConfig, Timing,
-};
+pub use config::{Limits, NotResumed, Recovered, ReplicaConfig, StartConfig, Timing};
 pub use host::{notifier, NeverLeads};
 pub use router::Replica;
 

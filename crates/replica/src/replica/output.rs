@@ -306,8 +306,6 @@ pub enum WaitsFor {
     MajorityToForm,
     /// Unformed: all voters must be connected and empty, and agree.
     AllVoters,
-    /// Unformed: an operator's order names a survivor that was not met.
-    Survivor,
     /// Unformed: the leader of an existing lineage, or `mako-raft init`.
     Admission,
     /// No leader, and no majority of the members in reach.
@@ -353,7 +351,6 @@ words!(WaitsFor {
     Nothing => "nothing",
     MajorityToForm => "a majority to form",
     AllVoters => "all voters",
-    Survivor => "the survivor",
     Admission => "admission",
     Majority => "a majority of the members",
     Election => "an election",

@@ -14,8 +14,6 @@ use crate::ids::{ProcessId, Time};
 const REFUSED_PAUSE_MS: u64 = 1_000;
 /// A link that ends sooner counts as a failed attempt, so redialling slows down.
 const STABLE_LINK_MS: u64 = 1_000;
-/// Divides the connect timeout for a peer that is moving, since one of its addresses may be silent.
-const MOVING_TIMEOUT_DIVISOR: u64 = 4;
 
 pub struct Dialler {
     me: ProcessId,
@@ -75,12 +73,11 @@ impl Dialler {
         let target = self.targets.get_mut(&peer.id()).filter(|target| !target.is_dialling)?;
         let address = target.schedule.due(now, peer.addresses())?;
         target.is_dialling = true;
-        let divisor = if peer.is_moving() { MOVING_TIMEOUT_DIVISOR } else { 1 };
         let dial = Dial {
             peer: peer.id(),
             purpose: Purpose::Link,
             prefers_tls: !std::mem::take(&mut target.needs_plaintext),
-            connect_ms: self.limits.handshake_ms / divisor,
+            connect_ms: self.limits.handshake_ms,
         };
         Some((address, dial))
     }

@@ -14,8 +14,8 @@ use super::encryption::Encryption;
 use super::events::NoticeLevel::Warning;
 use super::events::{EventQueue, SendOutcome, Topic, TransportEvent};
 use super::handshake::{
-    compare_files, Context, Dial, Established, FailedHandshake, Failure, Greeting, Handshake,
-    Handshakes, NameTag, Policy, Purpose, TlsMode,
+    Context, Dial, Established, FailedHandshake, Failure, Greeting, Handshake, Handshakes, NameTag,
+    Policy, Purpose, TlsMode,
 };
 use super::inquiry::{Inquiries, InquiryEvent};
 use super::link_errors::LinkErrors;
@@ -26,7 +26,7 @@ use super::poller::{self, Poller, Source};
 use super::prober::{Finding, Prober};
 use super::published::PublishedText;
 use super::settings::{PeerAddress, TransportConfig, TransportCounters, TransportError};
-use crate::ids::{Files, Level, ProcessId, Time};
+use crate::ids::{Level, ProcessId, Time};
 use crate::types::link::{LinkError, LinkStatus};
 use crate::types::members::ShardName;
 use crate::types::wire::Frame;
@@ -139,7 +139,7 @@ impl Transport {
         self.inquiries = Inquiries::default();
         self.dialler.set_me(me);
         let identity = &mut self.local.policy.identity;
-        (identity.me, identity.fingerprint, identity.former) = (me, fingerprint, None);
+        (identity.me, identity.fingerprint) = (me, fingerprint);
     }
 
     /// Connects to these processes from now on, and refuses all others. A peer whose address has
@@ -520,7 +520,7 @@ impl Transport {
         self.disconnect(peer, format!("replaced by a new connection from incarnation {run}"));
         let (address, dial) = (handshake.address(), handshake.dial());
         let (connection, dialled) = ((handshake.into_channel(), theirs), dial.map(|_| address));
-        let Local { policy, encryption, poller, now, .. } = &self.local;
+        let Local { encryption, poller, now, .. } = &self.local;
         if let Err(error) = self.links.open(connection, dialled, encryption.as_ref(), poller, *now)
         {
             let failure = Failure::Io(error);
@@ -535,10 +535,6 @@ impl Transport {
         self.events.reset(Topic::Unreachable(peer));
         self.events.reset(Topic::Refused(peer));
         self.events.push(TransportEvent::Up { peer, run });
-        if let Some(files @ (Files::Former | Files::Later)) = compare_files(theirs, policy.identity)
-        {
-            self.events.push(TransportEvent::OtherFiles { peer, files });
-        }
         if dialled.is_none() {
             // The prober needs the peer's addresses, which may have changed since its last link.
             self.peers.refresh(peer);

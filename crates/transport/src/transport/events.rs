@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 
-use crate::ids::{Files, ProcessId, RunId, Time};
+use crate::ids::{ProcessId, RunId, Time};
 use crate::types::cluster::{Heartbeat, ShardReport};
 use crate::types::rate_limiter::RateLimiter;
 
@@ -25,13 +25,6 @@ pub enum TransportEvent {
         peer: ProcessId,
         /// Its incarnation.
         run: RunId,
-    },
-    /// Follows `Up` if the process was started with earlier or later configuration files.
-    OtherFiles {
-        /// The process.
-        peer: ProcessId,
-        /// Not [`Files::Same`].
-        files: Files,
     },
     /// The link has ended, and its queued frames are lost. Exactly one follows each `Up`.
     Down {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use mio::net::{TcpListener, TcpStream};
 use mio::Interest;
 
-use super::listening::{choose, choose_loopback, listen, listen_also, own_places, Choice, Line};
+use super::listening::{choose, choose_loopback, listen, Choice, Line};
 use super::local_only::owner_warning;
 use super::poller::{Poller, Source};
 use super::settings::{TransportConfig, TransportError};
@@ -40,9 +40,7 @@ impl Listener {
         config: &TransportConfig,
         poller: &Poller,
     ) -> Result<(Self, Vec<Line>, Duration), TransportError> {
-        let former = config.former.as_ref().filter(|_| config.listen_on.is_empty());
-        let ((host, port), former) =
-            own_places(config.listen.clone(), former.and_then(|former| former.listen.clone()));
+        let (host, port) = config.listen.clone();
         let peers = Vec::from_iter(&config.peers);
         let (Choice { addresses, line }, waited) = if config.is_local_only {
             (choose_loopback(&host, port, &config.listen_on)?, Duration::ZERO)
@@ -50,9 +48,6 @@ impl Listener {
             choose(&host, port, &config.listen_on, &peers)?
         };
         let (mut sockets, mut lines) = (listen(&addresses)?, Vec::from_iter(line));
-        if let Some(former) = former {
-            sockets.extend(listen_also(former, &addresses, config.is_local_only, &mut lines));
-        }
         if config.is_local_only
             && let Some(Ok(address)) = sockets.first().map(TcpListener::local_addr)
         {

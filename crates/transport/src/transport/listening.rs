@@ -88,55 +88,6 @@ pub fn own_addresses(places: &[(String, u16)]) -> Result<Vec<SocketAddr>, Transp
     as_told(places, &machine).map(|choice| choice.addresses)
 }
 
-/// Host and port.
-type Place = (String, u16);
-
-/// Where a process that moves is found: where it is now, and besides at the other of its places where that is on this
-/// machine too. Those with the former files look at the former one.
-pub(super) fn own_places(present: Place, former: Option<Place>) -> (Place, Option<Place>) {
-    let Some(former) = former.filter(|former| *former != present) else { return (present, None) };
-    let is_here =
-        |(host, port): &Place| look_up(host, *port).is_ok_and(|found| found.iter().any(is_own));
-    match (is_here(&present), is_here(&former)) {
-        (true, true) => (present, Some(former)),
-        (false, true) => (former, None),
-        (true, false) => (present, None),
-        // In a container, or behind NAT.
-        (false, false) => {
-            let port = Some(former.1).filter(|port| *port != present.1);
-            (present, port.map(|port| (ALL_INTERFACES.to_owned(), port)))
-        }
-    }
-}
-
-/// Listens at the former `place` as well, as far as `addresses` don't cover it. Where another program has taken it over, the
-/// process does without.
-pub(super) fn listen_also(
-    place: Place,
-    addresses: &[SocketAddr],
-    is_local_only: bool,
-    lines: &mut Vec<Line>,
-) -> Vec<TcpListener> {
-    let is_new = |address: &SocketAddr| {
-        let all: Vec<SocketAddr> = addresses.iter().chain([address]).copied().collect();
-        (!is_local_only || is_loopback(address)) && !addresses.contains(address) && without_covered(&all).contains(address)
-    };
-    let found = own_addresses(&[place]).map(|found| found.into_iter().filter(is_new).collect::<Vec<_>>());
-    match found.and_then(|more| Ok((listen(&more)?, more))) {
-        Ok((_, more)) if more.is_empty() => Vec::new(),
-        Ok((listeners, more)) => {
-            let text = format!("listening on {} too, this process's address in the former files", listed(&more));
-            lines.push((NoticeLevel::Info, text));
-            listeners
-        }
-        Err(error) => {
-            let text = format!("processes with the former files cannot reach this one: {error}; restart them with the new files");
-            lines.push((NoticeLevel::Warning, text));
-            Vec::new()
-        }
-    }
-}
-
 fn as_told(listen_on: &[(String, u16)], machine: &Machine<'_>) -> Result<Choice, TransportError> {
     let mut addresses = Vec::new();
     for (host, port) in listen_on {

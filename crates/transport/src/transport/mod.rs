@@ -87,7 +87,7 @@ pub use listening::{listen, own_addresses};
 pub use local_only::{find_remote, LOOPBACK_ONLY};
 pub use published::PublishedText;
 pub use settings::{
-    FormerFiles, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits,
+    PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits,
 };
 
 #[cfg(test)]

@@ -21,8 +21,6 @@ pub type LookupResult = (ProcessId, Result<(), String>);
 /// One of the other processes. It displays as its name and address.
 pub struct Peer {
     configured: PeerAddress,
-    /// Its different host and port in the former configuration files, where it may still be.
-    former: Option<(String, u16)>,
     /// The result of the last successful lookup.
     addresses: Vec<SocketAddr>,
     needs_lookup: bool,
@@ -32,16 +30,9 @@ pub struct Peer {
 }
 
 impl Peer {
-    fn new(configured: PeerAddress, former: Option<(String, u16)>) -> Self {
+    fn new(configured: PeerAddress) -> Self {
         let addresses = Vec::new();
-        Self {
-            configured,
-            former,
-            addresses,
-            needs_lookup: false,
-            lookup: None,
-            looked_up_at: None,
-        }
+        Self { configured, addresses, needs_lookup: false, lookup: None, looked_up_at: None }
     }
 
     pub fn id(&self) -> ProcessId {
@@ -52,10 +43,6 @@ impl Peer {
         &self.configured.host
     }
 
-    pub fn is_moving(&self) -> bool {
-        self.former.is_some()
-    }
-
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
@@ -63,11 +50,6 @@ impl Peer {
     /// A lookup has ended, with or without success.
     pub fn was_looked_up(&self) -> bool {
         self.looked_up_at.is_some()
-    }
-
-    fn hosts_and_ports(&self) -> Vec<(&str, u16)> {
-        let former = self.former.iter().map(|(host, port)| (host.as_str(), *port));
-        [(self.host(), self.configured.port)].into_iter().chain(former).collect()
     }
 
     /// Returns false if a lookup is in progress or has just ended.
@@ -104,16 +86,13 @@ impl Peers {
     pub fn new(config: &TransportConfig) -> Result<Self, TransportError> {
         let mut peers = BTreeMap::new();
         for address in &config.peers {
-            let PeerAddress { id, name, host, port } = address;
+            let PeerAddress { id, name, .. } = address;
             if *id == config.me {
                 return Err(TransportError::Peers(format!(
                     "{id} ({name}) is listed as its own peer"
                 )));
             }
-            let mut former = config.former.iter().flat_map(|former| &former.peers);
-            let former = former.find(|it| it.0 == *id && (&it.1, &it.2) != (host, port));
-            let former = former.map(|(_, host, port)| (host.clone(), *port));
-            if let Some(first) = peers.insert(*id, Peer::new(address.clone(), former)) {
+            if let Some(first) = peers.insert(*id, Peer::new(address.clone())) {
                 let first = first.configured.name;
                 let text = format!("{id} is listed twice, as {first} and as {name}");
                 return Err(TransportError::Peers(text));
@@ -134,7 +113,7 @@ impl Peers {
     pub fn insert(&mut self, address: PeerAddress) -> bool {
         let is_new = self.get(address.id).is_none_or(|peer| peer.configured != address);
         if is_new {
-            self.peers.insert(address.id, Peer::new(address, None));
+            self.peers.insert(address.id, Peer::new(address));
         }
         is_new
     }
@@ -149,7 +128,7 @@ impl Peers {
         let others = self.iter().filter(|it| it.id() != id).map(|it| it.configured.name.as_str());
         Some(Subject {
             process: peer.configured.name.clone(),
-            hosts: peer.hosts_and_ports().into_iter().map(|(host, _)| host.to_owned()).collect(),
+            hosts: vec![peer.host().to_owned()],
             others: others.chain([own_name]).map(str::to_owned).collect(),
         })
     }
@@ -173,7 +152,7 @@ impl Peers {
         }
         for (&id, peer) in &mut self.peers {
             if (peer.needs_lookup || is_needed(id)) && peer.begin_lookup(self.next_lookup, now) {
-                let answer = self.resolver.ask_all(self.next_lookup, &peer.hosts_and_ports());
+                let answer = self.resolver.ask(self.next_lookup, peer.host(), peer.configured.port);
                 results.extend(answer.map(|answer| peer.end_lookup(answer, now)));
                 self.next_lookup += 1;
             }
@@ -201,7 +180,7 @@ mod tests {
     #[test]
     fn a_failed_lookup_is_repeated_later_and_keeps_the_known_addresses() {
         let address = PeerAddress { id: ProcessId(1), host: "h".into(), port: 1, name: "p".into() };
-        let mut peer = Peer::new(address, None);
+        let mut peer = Peer::new(address);
         assert!(peer.begin_lookup(0, Time(0)));
         assert!(peer.end_lookup(Ok(vec!["127.0.0.1:1".parse().unwrap()]), Time(0)).1.is_ok());
         let now = Time(0).plus_millis(LOOKUP_INTERVAL_MS);

@@ -29,23 +29,16 @@ impl Resolver {
     /// Looks `host` up for the asker `who`, who must not ask again before its answer. An address written
     /// as a number is answered at once, by the return value.
     pub fn ask(&self, who: usize, host: &str, port: u16) -> Option<Resolved> {
-        self.ask_all(who, &[(host, port)])
-    }
-
-    /// The same for a process that may be at any of several places.
-    pub fn ask_all(&self, who: usize, places: &[(&str, u16)]) -> Option<Resolved> {
-        let literals = places.iter().map(|&(host, port)| Some(SocketAddr::new(literal(host)?, port)));
-        if let Some(addresses) = literals.collect() {
-            return Some(Ok(addresses));
+        if let Some(address) = literal(host) {
+            return Some(Ok(vec![SocketAddr::new(address, port)]));
         }
-        let hosts = places.iter().map(|(host, _)| *host).collect::<Vec<_>>().join("\" and \"");
-        let places: Vec<(String, u16)> = places.iter().map(|&(host, port)| (host.to_owned(), port)).collect();
+        let name = host.to_owned();
         let sender = self.sender.clone();
         let spawned = std::thread::Builder::new().name("mako-resolve".into()).spawn(move || {
             // The room may be gone by now.
-            let _ = sender.send((who, look_all_up(&places)));
+            let _ = sender.send((who, look_up(&name, port)));
         });
-        spawned.err().map(|error| Err(format!("cannot start a thread to resolve \"{hosts}\": {error}")))
+        spawned.err().map(|error| Err(format!("cannot start a thread to resolve \"{host}\": {error}")))
     }
 
     /// An answer that has come, if any.
@@ -73,18 +66,6 @@ pub fn look_up(host: &str, port: u16) -> Resolved {
     descriptors::with_standard_taken(|| HostAddress::parse(host).look_up(port)).map_err(|error| error.to_string())
 }
 
-/// What is found of any of them; where nothing is, why the first has none.
-fn look_all_up(places: &[(String, u16)]) -> Resolved {
-    let (mut found, mut why) = (Vec::new(), None);
-    for (host, port) in places {
-        match look_up(host, *port) {
-            Ok(addresses) => found.extend(addresses),
-            Err(error) => why = why.or(Some(error)),
-        }
-    }
-    why.filter(|_| found.is_empty()).map_or(Ok(found), Err)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -98,17 +79,6 @@ mod tests {
         let (who, found) = resolver.wait(Duration::from_secs(20)).expect("localhost is known everywhere");
         assert_eq!(who, 1);
         assert!(found.expect("has an address").iter().all(|a| a.ip().is_loopback() && a.port() == 5));
-    }
-
-    #[test]
-    fn a_process_is_looked_for_at_all_its_places_and_one_without_an_address_is_no_error() {
-        let resolver = Resolver::new();
-        let places = [("127.0.0.1", 5), ("127.0.0.2", 6)];
-        let at = |text: &str| text.parse::<SocketAddr>().unwrap();
-        assert_eq!(resolver.ask_all(0, &places), Some(Ok(vec![at("127.0.0.1:5"), at("127.0.0.2:6")])));
-        assert_eq!(resolver.ask_all(0, &[("no-such-host.invalid", 5), ("127.0.0.2", 6)]), None);
-        let (_, found) = resolver.wait(Duration::from_secs(20)).expect("an answer");
-        assert_eq!(found, Ok(vec![at("127.0.0.2:6")]));
     }
 
     #[test]

@@ -12,10 +12,8 @@ pub struct TransportConfig {
     pub me: ProcessId,
     /// This start of this process.
     pub run: RunId,
-    /// Of the topology and its groups: only processes with the same one talk to each other, and those with [`FormerFiles`].
+    /// Of the topology and its groups: only processes with the same one talk to each other.
     pub fingerprint: u64,
-    /// While the shard changes: what its processes may still know.
-    pub former: Option<FormerFiles>,
     /// What this process speaks.
     pub levels: Levels,
     /// Host name or address, and port, at which the others find this process.
@@ -30,17 +28,6 @@ pub struct TransportConfig {
     pub limits: TransportLimits,
     /// Seeds the jitter of redialling.
     pub seed: u64,
-}
-
-/// What the files said before the shard's hosts, ports or processes changed. Processes that have them still belong to it.
-#[derive(Debug, Clone)]
-pub struct FormerFiles {
-    /// Of the topology and its groups, then.
-    pub fingerprint: u64,
-    /// Where the others found this process, if it was there.
-    pub listen: Option<(String, u16)>,
-    /// Where the other processes listened.
-    pub peers: Vec<(ProcessId, String, u16)>,
 }
 
 /// Where another process listens.

@@ -6,6 +6,7 @@ use mako_raft::shard::report::WaitsFor;
 
 use super::round::Round;
 use super::shard::LoadedShard;
+use crate::harness::wait;
 use crate::network::Verdict;
 
 /// More than two segments of the Raft log, one of which may be allocated in advance.
@@ -390,19 +391,22 @@ fn lose_majority(round: &mut Round) {
     shard.await_convergence(Duration::from_secs(20));
     let survivor = round.injector.one_of(&shard.responsive());
     let (victims, lineage) = (shard.others(survivor), shard.lineage(survivor));
-    let restore = format!("{}:{lineage}", shard.name(survivor));
-    let environment = [("MAKO_RAFT_RESTORE", restore.as_str())];
     for &victim in &victims {
         shard.wipe(victim);
     }
     shard.await_waiting(survivor, WaitsFor::Majority);
     if shard.setup().is_durable && round.injector.chance(1, 2) {
         shard.kill(survivor);
-        shard.start_with(survivor, &environment);
+        shard.start(survivor);
     }
     for victim in victims {
-        shard.start_with(victim, &environment);
+        shard.start(victim);
     }
+    // The survivor refuses until it is sure that it has lost its majority.
+    let force = ["-P", shard.name(survivor), "--yes"];
+    wait::until("force-new-cluster to succeed", Duration::from_secs(20), || {
+        shard.cluster().tool("force-new-cluster", &force).0 == 0
+    });
     // The survivor may already have transferred leadership to the preferred leader.
     shard.await_leader();
     assert_ne!(shard.lineage(survivor), lineage, "the survivor has not begun a new lineage");

@@ -143,15 +143,10 @@ impl LoadedShard {
     }
 
     pub fn start(&mut self, i: usize) {
-        self.start_with(i, &[]);
-    }
-
-    pub fn start_with(&mut self, i: usize, environment: &[(&str, &str)]) {
         let names = self.links.names(&self.cluster, i);
         let library = self.cluster.directory().join(NAMES_LIBRARY).display().to_string();
         let mut variables = vec![("MAKO_RAFT_TEST_NAMES", &*names), ("LD_PRELOAD", &*library)];
         variables.extend(self.setup.planted_bug.map(|bug| ("MAKO_RAFT_PLANTED", bug)));
-        variables.extend(environment);
         let variables = variables.into_iter().map(|(key, value)| (key.into(), value.into()));
         self.cluster[i].set_environment(variables.collect());
         self.cluster.launch(i);

@@ -248,8 +248,13 @@ impl Cluster {
 
     /// The exit status and the output of `mako-raft status` with these further arguments.
     pub fn status(&self, arguments: &[&str]) -> (i32, String) {
+        self.tool("status", arguments)
+    }
+
+    /// The same for any command.
+    pub fn tool(&self, name: &str, arguments: &[&str]) -> (i32, String) {
         let mut command = Command::new(programs::path("mako-raft"));
-        command.arg("status").arg("-f").arg(self.topology_file()).args(arguments);
+        command.arg(name).arg("-f").arg(self.topology_file()).args(arguments);
         let output = command.output().unwrap();
         let text = [output.stdout, output.stderr].concat();
         (output.status.code().unwrap(), String::from_utf8_lossy(&text).into_owned())

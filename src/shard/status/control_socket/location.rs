@@ -32,11 +32,11 @@ pub(crate) fn directories() -> Vec<PathBuf> {
 }
 
 /// The default file names of a process's socket. A replica uses the first. It has another while it
-/// still runs without the shard's name, or with the files in `raft.moved_from`.
+/// still runs without the shard's name.
 pub(crate) fn names(configuration: &Configuration, process: ProcessId) -> Vec<String> {
     let identity = Identity::of(configuration, process);
     let name = configuration.settings.shard_name.iter().map(|it| it.file_stem(identity.process()));
-    let numbered = identity.shards().iter().map(|shard| format!("{shard}-{}", process.0));
+    let numbered = identity.shard().map(|shard| format!("{shard}-{}", process.0));
     name.chain(numbered).map(|stem| stem + ".sock").collect()
 }
 

@@ -45,10 +45,6 @@ table! {
             &[("old-hosts few-voters", 100)],
             "a shard in memory can neither spare a process for its upgrade nor be backed up",
         ),
-        StuckMove "stuck-move" => no_audit(
-            &[("move", 20)],
-            "a change of the files needs a restart of the last database, or overtook the bootstrap",
-        ),
         UnseenWrongReplay "unseen-wrong-replay" => no_audit(
             &[("wrong-replay", 10)],
             "no comparison has found the wrong database, so the operator cannot repair it",

@@ -127,8 +127,7 @@ fn forget(
     let number = world.machines[machine].shard;
     let shard = &world.cx.shards[number];
     let is_reckless = !shard.is_tolerated;
-    let is_steady =
-        shard.request.is_none() && !shard.is_moving && world.machines.iter().all(|it| !it.is_held);
+    let is_steady = shard.request.is_none() && world.machines.iter().all(|it| !it.is_held);
     if !is_steady || !crash(world, machine)? {
         return Ok(false);
     }

@@ -1,7 +1,7 @@
 //! Every fault and every command of the operator. Each seed turns each of them on or off.
 
 use super::{aimed, courses, disks, growth, hosts, links, processes, staging, Struck};
-use crate::sim::operator::{self, backup, careless, import, members, moving, rescue, software};
+use crate::sim::operator::{self, backup, careless, import, members, rescue, software};
 use crate::sim::plan::Feature::{self, *};
 use crate::sim::table::Set;
 use crate::sim::world::{MachineId, World};
@@ -80,7 +80,7 @@ impl Fault {
         use Fault::*;
         let is_course =
             matches!(self, Twin | RollBack | OldMembers | Figure8 | Bridge | LoneAdoption | Growth);
-        is_course || matches!(self, Adopt | Replace | MemberChange | Move | Force | Restore)
+        is_course || matches!(self, Adopt | Replace | MemberChange | Force | Restore)
     }
 }
 
@@ -200,8 +200,6 @@ table! {
         Replace "replace" => often(150, members::replace_in_turn).excludes(&[Careless]),
         Upgrade "upgrade" => often(700, software::upgrade_any),
         MemberChange "member-change" => often(200, members::change).needs(&[Discovery]).excludes(&[Reckless]).planned(),
-        /// The members change by editing the files.
-        Move "move" => often(100, moving::begin).excludes(&[Name, Learners, FewVoters, Cluster, ManualBootstrap, Reckless]),
         /// All but one member are lost, and the operator forces a new cluster.
         Force "force" => often(80, rescue::run).excludes(&[Cluster, Reckless]).once(),
         Restore "restore" => often(120, backup::back_up_and_restore).excludes(&[Reckless]).once(),
@@ -213,8 +211,6 @@ table! {
         // A careless operator.
 
         RashForce "rash-force" => often(600, careless::force).needs(&[Reckless]),
-        /// `raft.restore` is left in some files.
-        RashOrder "rash-order" => often(300, careless::leave_orders).needs(&[Reckless]).excludes(&[Careless]),
         RashRestore "rash-restore" => rash(careless::restore),
         Init "init" => rash(careless::initialize),
         AddMember "add-member" => rash(careless::add_member),

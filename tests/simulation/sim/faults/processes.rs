@@ -60,7 +60,7 @@ pub fn start_twin(world: &mut World, machine: MachineId) -> Struck {
     let is_alone = world.machines.iter().all(|it| it.twin.is_none())
         && shard.table.is_seed()
         && shard.request.is_none();
-    let is_possible = is_alone && !shard.is_moving && !world.machines[machine].has_disk;
+    let is_possible = is_alone && !world.machines[machine].has_disk;
     let older = available(world, machine).filter(|&it| is_possible && may_lose(world, it));
     let Some(older) = older.and_then(|_| freeze_for(world, machine, (100, 2_000))) else {
         return Ok(false);

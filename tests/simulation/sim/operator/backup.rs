@@ -306,7 +306,7 @@ pub(super) fn wipe(world: &mut World, number: usize) {
     for id in members {
         world.wipe(id);
         let machine = &mut world.machines[id];
-        (machine.file, machine.former, machine.restore) = (Some(file.clone()), None, None);
+        machine.file = Some(file.clone());
         (machine.software, machine.is_held) = (Software::CURRENT, true);
     }
     let shard = &mut world.cx.shards[number];

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use mako_raft::replica::output::Role;
-use mako_raft::replica::{Replica, RestoreOrder};
+use mako_raft::replica::Replica;
 use mako_raft::types::members::{MemberChange, MemberRequest, MemberTable, Verdict};
 
 use super::backup::Backup;
@@ -239,18 +239,6 @@ pub fn force(world: &mut World, _: MachineId) -> Struck {
     }
     attempt(world, 2_000, move |world| super::force(world, survivor));
     Ok(true)
-}
-
-pub fn leave_orders(world: &mut World, survivor: MachineId) -> Struck {
-    let order = world
-        .process(survivor)
-        .and_then(|it| Some(RestoreOrder { survivor: it.me, lineages: vec![it.lineage?] }));
-    world
-        .machines
-        .iter_mut()
-        .filter(|_| world.cx.random.chance(500))
-        .for_each(|it| it.restore.clone_from(&order));
-    Ok(order.is_some())
 }
 
 // Processes and files.

@@ -21,8 +21,7 @@ pub fn change(world: &mut World, target: MachineId) -> Struck {
     let number = world.machines[target].shard;
     let (shard, name) = (&world.cx.shards[number], world.machines[target].name.clone());
     let has_twin = shard.machines.iter().any(|&it| world.machines[it].twin.is_some());
-    let is_in_files = shard.is_moving || world.running(number).any(|it| it.former.is_some());
-    if shard.request.is_some() || is_in_files || has_twin || !shard.members.contains(&target) {
+    if shard.request.is_some() || has_twin || !shard.members.contains(&target) {
         return Ok(false);
     }
     let voters = shard.table.staying().filter(|it| it.is_voter()).count();

@@ -1,7 +1,7 @@
 //! The operator deploys the shards, gives commands, and does what the manual asks.
 //!
 //! - `status.rs`: what `mako-raft status` and its guard answer
-//! - `members.rs`, `moving.rs`, `software.rs`: changes of members by command or by files, and upgrades
+//! - `members.rs`, `software.rs`: changes of members, and upgrades
 //! - `rescue.rs`, `backup.rs`, `archive.rs`: `force-new-cluster`, restores and `accept-loss`
 //! - `histories.rs`: the choice between contradicting histories
 //! - `careless.rs`: the same commands in any order, and with any files
@@ -12,7 +12,6 @@ pub mod careless;
 pub mod histories;
 pub mod import;
 pub mod members;
-pub mod moving;
 pub mod rescue;
 pub mod software;
 pub mod status;
@@ -129,7 +128,6 @@ fn tend(world: &mut World, number: usize) {
         let is_superseded = life.status.role_kind == Role::Superseded
             && world.shard_of(life).history.has_child(life.lineage);
         // Only a restart repairs a host that cannot load, and a leader that leaves needs a successor.
-        let shard = world.shard_of(life);
         let is_needed = match life.host.ledger() {
             // The program's run is over.
             Some(_) if world.cx.plan.has(Feature::SoleExecutor) => false,
@@ -140,18 +138,14 @@ fn tend(world: &mut World, number: usize) {
             Some(ledger) => {
                 ledger.on_step_down() != OnStepDown::Reload
                     && world.is_calm
-                    && (shard.is_moving || !members::is_settled(world, number))
+                    && !members::is_settled(world, number)
                     && !loses_early_logs_at_each_start(world, life)
             }
             None => !world.cx.plan.has(Feature::Snapshots) || needs_replay(world, number),
         };
         let is_diverged = life.status.snapshot.database == DatabaseState::Diverged && is_needed;
         let blank = || tolerance::blank_voters(world, number, Some(life.id)).len();
-        // The newcomers of a move stay blank until this machine has joined again.
-        let is_safe = || {
-            blank() <= world.voters(number).len() / 2
-                || shard.is_moving && !tolerance::may_bootstrap(world, life)
-        };
+        let is_safe = || blank() <= world.voters(number).len() / 2;
         // In a planned run, the operator restarts one voter at a time.
         let is_turn = || {
             let mut voters = world.voters(number).into_iter().filter_map(|it| world.process(it));
@@ -209,16 +203,14 @@ pub fn reinstall(world: &mut World, id: MachineId) {
 pub fn refresh_file(world: &mut World, id: MachineId) {
     let machine = &mut world.machines[id];
     let shard = &world.cx.shards[machine.shard];
-    if !shard.is_moving {
-        (machine.file, machine.former) = (Some(shard.table.clone()), None);
-    }
+    machine.file = Some(shard.table.clone());
 }
 
 /// No procedure is under way, and no process is about to end.
 pub fn is_idle(world: &World) -> bool {
     let is_busy = |shard: usize| {
         let it = &world.cx.shards[shard];
-        it.is_moving || it.is_replacing || !members::is_settled(world, shard)
+        it.is_replacing || !members::is_settled(world, shard)
     };
     !world.shards().any(is_busy)
         && world.machines.iter().all(|it| it.twin.is_none() && !it.is_held)
@@ -247,10 +239,8 @@ fn await_procedures(world: &mut World) -> Struck {
         world.cx.exempt(Exemption::UpgradeByRestore);
         return await_procedures(world);
     }
-    let is_stuck = |shard| {
-        world.cx.exempt_if(software::is_stuck(world, shard), Exemption::StuckUpgrade)
-            || world.cx.exempt_if(moving::is_stuck(world, shard), Exemption::StuckMove)
-    };
+    let is_stuck =
+        |shard| world.cx.exempt_if(software::is_stuck(world, shard), Exemption::StuckUpgrade);
     if world.shards().any(is_stuck) {
         return Ok(false);
     }

@@ -5,7 +5,6 @@
 //! then step aside for the later generation.
 
 use mako_raft::ids::LogIndex;
-use mako_raft::replica::RestoreOrder;
 
 use crate::sim::checks::completeness::{has_complete_database, may_be_witness};
 use crate::sim::checks::exemptions::Exemption;
@@ -13,25 +12,14 @@ use crate::sim::checks::tolerance::{blank_voters, may_crash};
 use crate::sim::checks::{ensure, Checked};
 use crate::sim::faults::links::{around, block, disconnect, unblock};
 use crate::sim::faults::Struck;
-use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::{MachineId, Software, World};
 
 /// A cluster is not forced.
 const SHARD: usize = 0;
 const RESCUES_MAX: u32 = 4;
-/// A survivor waits for four election timeouts, and for its connections and its disk.
+/// A survivor waits for its connections and its disk.
 const ACTING_MS: u64 = 30_000;
-
-/// How the operator says it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    Command,
-    /// `raft.restore` in the files of those that start empty.
-    Order,
-    /// `raft.restore` in the survivor's file.
-    OwnOrder,
-}
 
 #[derive(Debug)]
 struct Rescue {
@@ -40,7 +28,6 @@ struct Rescue {
     /// Where the survivor's log ended at first.
     last: LogIndex,
     returning: Option<MachineId>,
-    way: Way,
     /// The survivor is killed as soon as it has begun the next generation.
     dies_in_between: bool,
     /// The survivor has begun a load while a peer with the later entries was still there.
@@ -110,17 +97,13 @@ fn plan(world: &mut World, survivor: MachineId, away: Option<MachineId>) -> Resc
     let (parent, last) = (life.lineage.expect("it votes"), life.replica.status().last);
     let (others, is_durable) =
         (world.members(SHARD).into_iter().filter(|&it| it != survivor), world.cx.plan.is_durable());
-    let (voters, random) = (world.voters(SHARD), &mut world.cx.random);
+    let random = &mut world.cx.random;
     let returning = away.or(random.choose(others).filter(|_| random.chance(400)));
-    let way =
-        random.pick(&[Way::Command, Way::Order, Way::OwnOrder][..2 + usize::from(is_durable)]);
-    let has_empty_voter = voters.iter().any(|&it| it != survivor && Some(it) != returning);
     Rescue {
         survivor,
         parent,
         last,
         returning,
-        way: if way == Way::Order && !has_empty_voter { Way::Command } else { way },
         dies_in_between: is_durable && random.chance(300),
         has_begun_load: false,
     }
@@ -150,30 +133,15 @@ impl Rescue {
             world.run_us(pause_us)?;
         }
         others.retain(|&it| Some(it) != self.returning);
-        self.start_empty(world, &others);
+        Self::start_empty(world, &others);
         self.await_new_lineage(world)?;
         unblock(world, &paths);
-        if world.cx.random.chance(500) {
-            world.machines.iter_mut().for_each(|it| it.restore = None);
-        }
         Ok(())
     }
 
-    fn start_empty(&self, world: &mut World, machines: &[MachineId]) {
-        let survivor =
-            world.process(self.survivor).map(|it| it.me).expect("nothing has stopped it");
-        let order = RestoreOrder { survivor, lineages: vec![self.parent] };
-        if self.way == Way::OwnOrder {
-            world.machines[self.survivor].restore = Some(order.clone());
-            world.kill(self.survivor, "it gets the operator's order");
-            world.start_after(100_000, self.survivor);
-        }
+    fn start_empty(world: &mut World, machines: &[MachineId]) {
         for &id in machines {
-            let machine = &mut world.machines[id];
-            machine.restore = (self.way == Way::Order).then(|| order.clone());
-            if world.cx.plan.has(Feature::Watermark) {
-                machine.software = Software::CURRENT;
-            }
+            world.machines[id].software = Software::CURRENT;
             let delay_us = world.cx.random.within(300_000, 2_000_000);
             world.after(delay_us, move |world| {
                 world.machines[id].is_held = false;
@@ -199,7 +167,7 @@ impl Rescue {
                 self.dies_in_between = false;
                 world.kill(self.survivor, "as soon as it has continued");
                 world.start_after(100_000, self.survivor);
-            } else if self.way == Way::Command {
+            } else {
                 super::force(world, self.survivor);
             }
         }

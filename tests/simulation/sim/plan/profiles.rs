@@ -65,7 +65,6 @@ table! {
             &[(Replace, 1_000), (Bridge, 500)],
             500,
         ),
-        Moving "moving" => focus(&[(Name, 0), (FewVoters, 0), (Learners, 0), (ManualBootstrap, 0)], &[(Move, 1_000)], 400),
         Snapshots "snapshots" => focus(
             &[(Snapshots, 1_000), (SmallLog, 1_000), (Watermark, 0)],
             &[(Crash, 1_000), (Prefer, 1_000), (DiskLoss, 600), (SnapshotDamage, 600), (Snapshot, 400)],
@@ -73,7 +72,7 @@ table! {
         ),
         Members "members" => focus(
             &[(Discovery, 1_000)],
-            &[(MemberChange, 1_000), (Crash, 1_000), (Move, 0)],
+            &[(MemberChange, 1_000), (Crash, 1_000)],
             400,
         ),
         Mixed "mixed" => focus(

@@ -15,7 +15,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use mako_raft::ids::{Files, LogIndex, MemberId, ProcessId, RunId, Slot, Time};
+use mako_raft::ids::{LogIndex, MemberId, ProcessId, RunId, Slot, Time};
 use mako_raft::replica::driver::Driver;
 use mako_raft::replica::output::{Gate, Outputs, Status};
 use mako_raft::replica::payload::Origin;
@@ -51,7 +51,7 @@ const SMALL_INBOX: usize = 256;
 /// What the transport has for the next turn.
 #[derive(Debug)]
 pub enum Input {
-    Up(ProcessId, RunId, Software, Files),
+    Up(ProcessId, RunId, Software),
     Down(ProcessId),
     /// The link was closed because large frames did not reach the peer.
     Stalled(ProcessId),
@@ -127,10 +127,9 @@ pub struct Process {
     pub threads: Threads,
     pub inbox: VecDeque<Input>,
 
-    /// The member table in effect, the one that it began with, and that of `raft.moved_from`.
+    /// The member table in effect, and the one that it began with.
     pub table: Arc<MemberTable>,
     pub first_table: Arc<MemberTable>,
-    pub former: Option<Arc<MemberTable>>,
     pub name: Option<Name>,
     pub inquires: bool,
     /// The data directory of a named shard records its owner before the first write.
@@ -193,7 +192,6 @@ impl Process {
             inbox: VecDeque::new(),
             first_table: table.clone(),
             table,
-            former: machine.former.clone(),
             name,
             inquires: launch.inquires,
             needs_owner: name.is_some() && launch.is_empty,
@@ -266,8 +264,7 @@ impl Process {
 
     /// The machine at which its transport expects `peer`, or `None` if it refuses that peer.
     pub fn peer_machine(&self, peer: ProcessId) -> Option<MachineId> {
-        let former = || machine_of(self.former.as_ref()?, peer);
-        machine_of(&self.table, peer).or_else(former).filter(|_| !self.replica.is_fenced())
+        machine_of(&self.table, peer).filter(|_| !self.replica.is_fenced())
     }
 
     /// Delivery continues after `slot`.
@@ -410,13 +407,10 @@ impl Process {
         }
         let replica = &mut self.replica;
         match input {
-            Input::Up(peer, run, software, files) => {
+            Input::Up(peer, run, software) => {
                 self.seen.old_hosts.remove(&peer);
                 self.seen.peers.insert(peer, software);
                 replica.peer_up(peer, run);
-                if files != Files::Same {
-                    replica.peer_has_files(peer, files);
-                }
             }
             Input::Down(peer) => {
                 self.seen.old_hosts.remove(&peer);

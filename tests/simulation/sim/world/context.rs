@@ -77,8 +77,6 @@ pub struct Shard {
     pub request: Option<MemberRequest>,
     /// A command has failed without a leader's answer, so its change may still be committed.
     pub has_open_change: bool,
-    /// The operator is changing the files.
-    pub is_moving: bool,
     /// The operator is in the middle of a rescue or a restore, and does nothing else.
     pub is_recovering: bool,
     /// The operator is replacing the members in turn.
@@ -130,7 +128,6 @@ impl Shard {
             name: plan.has(Feature::Name).then_some(Name::Production),
             request: None,
             has_open_change: false,
-            is_moving: false,
             is_recovering: false,
             is_replacing: false,
             has_new_preference: false,

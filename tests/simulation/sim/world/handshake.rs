@@ -23,7 +23,6 @@ pub fn identity(life: &Process) -> Identity {
         me: life.me,
         run: life.run,
         fingerprint: life.first_table.shard.handshake,
-        former: life.former.as_ref().map(|it| it.shard.handshake),
         levels: Levels::OURS,
         required: Level::CURRENT,
         claims,

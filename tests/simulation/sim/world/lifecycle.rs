@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mako_raft::ids::{GroupId, ProcessId, RunId};
-use mako_raft::replica::{FormerMembers, Recovered, Replica, ReplicaConfig, StartConfig};
+use mako_raft::replica::{Recovered, Replica, ReplicaConfig, StartConfig};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::cluster::Place;
 use mako_raft::types::lineage::introduction::BootstrapMode;
@@ -171,10 +171,6 @@ impl World {
         let spills = plan.spill_bytes > 0
             && plan.without_spill != Some(id)
             && (plan.has(Feature::Watermark) || plan.has(Feature::Snapshots) && !machine.has_disk);
-        let former = |it: &Arc<MemberTable>| FormerMembers {
-            voters: ids(it, true),
-            learners: ids(it, false),
-        };
         let place =
             || Place { name: "bank".into(), shard: machine.shard as u16, shards: plan.shards };
         ReplicaConfig {
@@ -183,7 +179,6 @@ impl World {
             run: RunId(random.number() | 1),
             voters,
             learners: ids(table, false),
-            former: machine.former.as_ref().map(former),
             members: has_table.then(|| table.clone()),
             partitions: plan.partition_ids(),
             own_partitions: plan.partition_ids(),
@@ -196,7 +191,6 @@ impl World {
                 let busy_permille = plan.spill_busy_permille;
                 Box::new(MemorySpill::new(plan.spill_bytes, busy_permille, random.fork(0))) as _
             }),
-            restore: machine.restore.clone(),
             cluster: (plan.shards > 1).then(place),
             start: match has_table {
                 true => start,

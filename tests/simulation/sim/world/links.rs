@@ -1,7 +1,7 @@
 //! What the transport does with the connections of a shard: it dials, and reports their events.
 
-use mako_raft::ids::{Files, ProcessId};
-use mako_raft::transport::handshake::{compare_files, stranger, Established, Purpose};
+use mako_raft::ids::ProcessId;
+use mako_raft::transport::handshake::{stranger, Established, Purpose};
 
 use super::handshake::{identity, shake};
 use super::network::{ConnId, Ends, Side};
@@ -47,12 +47,9 @@ fn connect(world: &mut World, lives: [LifeId; 2]) -> bool {
         return false;
     };
     match shake(world, [dialler, listener], peer, Purpose::Link) {
-        [Ok(Established::Link(answer)), Ok(Established::Link(hello))] => {
-            let files = [(hello, listener), (answer, dialler)].map(|(theirs, ours)| {
-                compare_files(&theirs, identity(ours)).unwrap_or(Files::Same)
-            });
+        [Ok(Established::Link(_)), Ok(Established::Link(_))] => {
             let (machines, ids) = ([dialler.machine, listener.machine], [dialler.me, listener.me]);
-            world.network.connect(Ends { lives, machines, ids, files }, &mut world.cx.schedule);
+            world.network.connect(Ends { lives, machines, ids }, &mut world.cx.schedule);
             true
         }
         [_, Err(failure)] if listener.inquires => {
@@ -66,12 +63,12 @@ fn connect(world: &mut World, lives: [LifeId; 2]) -> bool {
 }
 
 fn up(world: &mut World, conn: ConnId, side: Side) {
-    let Ends { lives, ids, files, .. } = world.network.ends(conn);
+    let Ends { lives, ids, .. } = world.network.ends(conn);
     if world.lives[lives[side]].is_alive()
         && world.network.on_up(conn, side, &mut world.cx.schedule)
     {
         let other = &world.lives[lives[1 - side]];
-        let input = Input::Up(ids[1 - side], other.run, other.software, files[1 - side]);
+        let input = Input::Up(ids[1 - side], other.run, other.software);
         world.give(lives[side], input);
     }
 }

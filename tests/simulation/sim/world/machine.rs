@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use mako_raft::ids::ProcessId;
-use mako_raft::replica::RestoreOrder;
 use mako_raft::types::lineage::introduction::LineageRecord;
 use mako_raft::types::lineage::Lineage;
 use mako_raft::types::members::{MemberTable, ShardId};
@@ -85,10 +84,7 @@ pub struct Machine {
     pub name: String,
     /// The members according to its configuration file, once it has one.
     pub file: Option<Arc<MemberTable>>,
-    /// The same for `raft.moved_from`.
-    pub former: Option<Arc<MemberTable>>,
     pub shard_name: Option<Name>,
-    pub restore: Option<RestoreOrder>,
     /// Its host calls `setup2(1, ..)`.
     pub stands_back: bool,
     /// Takes effect at the next start.
@@ -158,7 +154,7 @@ impl Machine {
         let table = saved.unwrap_or(file).clone();
         let me = table.named(&self.name).ok_or("its saved table lacks it")?.id;
         let owns = |it: &Arc<MemberTable>| storage.owner == Some((it.shard, me));
-        if storage.disk.lineage().is_some() && !owns(&table) && !self.former.iter().any(owns) {
+        if storage.disk.lineage().is_some() && !owns(&table) {
             return Err("its data directory belongs to another process");
         }
         Ok((table, me))

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use mako_raft::ids::{Files, ProcessId};
+use mako_raft::ids::ProcessId;
 use mako_raft::types::link::{Lane, LinkStatus};
 
 use super::schedule::{Event, Schedule};
@@ -36,8 +36,6 @@ pub struct Ends {
     pub machines: [MachineId; 2],
     /// The id under which each side is known to the other.
     pub ids: [ProcessId; 2],
-    /// How the files of each side relate to those of the other.
-    pub files: [Files; 2],
 }
 
 struct Conn {

@@ -234,7 +234,7 @@ fn handle(world: &mut World, id: LifeId, event: Event) -> Checked {
             if shard.is_tolerated && table.version > shard.table.version {
                 (shard.members, shard.table) = (machines_in(&table).collect(), table.clone());
             }
-            (life.table, life.former) = (table, None);
+            life.table = table;
             links::hang_up(world, id, |world, peer, _| {
                 world.lives[id].peer_machine(peer).is_none()
             });

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use mako_raft::config::topology::GroupLayout;
 use mako_raft::config::{self, Topology};
 use mako_raft::ids::{name_processes, GroupId, PartitionId, ProcessId};
-use mako_raft::storage::disk::{self, DiskOptions, MovedFrom, Prepare, RealFiles};
+use mako_raft::storage::disk::{self, DiskOptions, Prepare, RealFiles};
 
 use crate::Unfinished;
 
@@ -16,7 +16,7 @@ pub struct Replica {
     pub group: GroupLayout,
     /// As it was given.
     pub data_dir: PathBuf,
-    moved_from: Option<MovedFrom>,
+    moved_from: Option<u64>,
 }
 
 /// What a data directory holds.
@@ -34,10 +34,7 @@ impl Replica {
         let loaded = config::load(arguments, &|name| std::env::var_os(name))
             .map_err(|error| wrong(error.to_string()))?;
         loaded.warnings.iter().for_each(|warning| log::warn!("{warning}"));
-        let moved_from =
-            loaded.former_fingerprints().map(|(addressed_fingerprint, shard_fingerprint)| {
-                MovedFrom { addressed_fingerprint, shard_fingerprint }
-            });
+        let moved_from = loaded.former_fingerprint();
         let data_dir = loaded.data_dir().map(PathBuf::from);
         let topology = loaded.topology;
         let ids = 0..=topology.processes.last().map_or(0, |process| process.id.0);

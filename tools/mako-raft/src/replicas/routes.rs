@@ -178,12 +178,12 @@ impl Routes {
         if let Some(port) = self.given.get(&process.name) {
             return vec![attempt(port.clone(), false)];
         }
-        let own = own_ports(shard, process);
+        let own = status_port(shard, process);
         let candidates = self.answered_port(shard, process).into_iter().chain(own.clone());
         let (mut tried, mut attempts) = (Vec::new(), Vec::new());
         for port in candidates.chain(self.written_port(shard, process)) {
             if !tried.contains(&port) {
-                attempts.push(attempt(port.clone(), !own.contains(&port)));
+                attempts.push(attempt(port.clone(), own.as_ref() != Some(&port)));
                 tried.push(port);
             }
         }
@@ -255,18 +255,6 @@ fn status_port(shard: &Replicas, process: &Process) -> Option<Address> {
         Some(places) => places.first().and_then(|(_, port)| port.or(usual)),
     };
     Some(Address { host: process.host.clone(), port: port? })
-}
-
-/// With `raft.moved_from`, a process may still run on its former host, with either set of files.
-fn own_ports(shard: &Replicas, process: &Process) -> Vec<Address> {
-    let own = status_port(shard, process);
-    let mut ports = Vec::from_iter(own.clone());
-    let mut former = shard.configuration.former.iter().flat_map(|it| &it.processes);
-    if let Some(former) = former.find(|it| it.id == process.id) {
-        ports.extend(status_port(shard, former));
-        ports.extend(own.map(|it| Address { host: former.host.clone(), ..it }));
-    }
-    ports
 }
 
 /// An address in the files that differs from `table` is either a forward or out of date. In the

@@ -23,8 +23,6 @@ const HANG: &str = "MAKO_RAFT_TEST_HANG";
 const DIGEST: &str = "MAKO_RAFT_TEST_DIGEST";
 /// In the order of the files.
 pub const PROCESSES: [&str; 3] = ["localhost", "p1", "p2"];
-/// The same for a shard that has grown.
-pub const GROWN: [&str; 5] = ["localhost", "p1", "p2", "p3", "p4"];
 
 /// The files of a shard with two partitions, and a place for its data and its control sockets.
 pub struct Shard {
@@ -48,7 +46,7 @@ impl Shard {
             let site = |at: usize| format!("\"s{}{row}:{}\"", at + 1, 22_000 + 100 * at + row);
             rows += &format!("    - [{}]\n", Vec::from_iter((0..hosts.len()).map(site)).join(", "));
         }
-        for ((name, host), number) in GROWN.iter().zip(hosts).zip(1..) {
+        for ((name, host), number) in PROCESSES.iter().zip(hosts).zip(1..) {
             processes += &format!("  s{number}1: {name}\n  s{number}2: {name}\n");
             addresses += &format!("  {name}: {host}\n");
         }

@@ -24,7 +24,7 @@ pub struct Contact<'a> {
     pub shard: u16,
     /// Where this process has dialled it. `None` for an accepted connection.
     pub dialled: Option<&'a ShardMember>,
-    /// `None` if it has none yet, or runs an earlier release.
+    /// `None` if it has none yet.
     pub lineage: Option<u64>,
 }
 

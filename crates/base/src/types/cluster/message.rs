@@ -23,7 +23,7 @@ pub struct Hello {
     pub place: Place,
     /// The voters of that shard.
     pub voters: Vec<ShardMember>,
-    /// Between processes of level 10 and later.
+    /// It is optional only in the encoding.
     pub identity: Option<ShardIdentity>,
 }
 
@@ -80,13 +80,13 @@ pub enum ClusterMessage {
     Subscribe(bool),
     /// From a leader.
     Report(Box<ShardReport>),
-    /// From every voter, between processes of level 10 and later.
+    /// From every voter.
     Heartbeat(Heartbeat),
-    /// Why the side that has dialled is not believed. It holds until the next heartbeat. Since level 10.
+    /// Why the side that has dialled is not believed. It holds until the next heartbeat.
     Refusal(String),
-    /// In place of the first hello. Since level 10.
+    /// In place of the first hello.
     OpenChannel(ChannelRequest),
-    /// All parts of a backup of the cluster have been stored. Since level 10.
+    /// All parts of a backup of the cluster have been stored.
     BackedUp,
 }
 

@@ -45,7 +45,7 @@ pub enum BackupStage {
     Preparing,
     /// The epoch ends once all shards are ready.
     Ready,
-    /// This shard will have no part, so the others drop theirs. Since level 10.
+    /// This shard will have no part, so the others drop theirs.
     Cancelled,
 }
 
@@ -54,8 +54,7 @@ pub enum BackupStage {
 pub struct Incarnations {
     /// The sender.
     pub own: u32,
-    /// By shard, once the sender executes the epoch: the leaders with which it began. An earlier
-    /// release is listed as 0.
+    /// By shard, once the sender executes the epoch: the leaders with which it began.
     pub partners: Vec<u32>,
     /// The sender's lineage was forced after the epoch had been opened.
     pub is_forced: bool,
@@ -90,12 +89,12 @@ pub struct ShardReport {
     pub requested_region: Option<String>,
     /// See [`BackupStage`].
     pub backup: BackupStage,
-    /// Between processes of level 10 and later.
+    /// `None` until the sender has begun to coordinate.
     pub incarnations: Option<Incarnations>,
 }
 
 impl ShardReport {
-    /// The sender's incarnation, or 0 for an earlier release.
+    /// The sender's incarnation, or 0 if it names none.
     pub fn incarnation(&self) -> u32 {
         self.incarnations.as_ref().map_or(0, |it| it.own)
     }

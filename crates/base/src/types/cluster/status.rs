@@ -22,7 +22,7 @@ impl RunningEpoch {
         Self { number, leaders, has_channels }
     }
 
-    /// Whether the leader of `shard` accepts channels from this host. Both processes need level 10.
+    /// Whether the leader of `shard` accepts channels from this host.
     pub fn accepts_channels(&self, shard: u32) -> bool {
         self.has_channels.get(shard as usize) == Some(&true)
     }

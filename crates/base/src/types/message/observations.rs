@@ -1,4 +1,4 @@
-//! The part of a standing that level 10 adds: the member's history, its links and its drain.
+//! The part of a standing with the member's history, its links and its drain.
 //!
 //! A standing precedes every Raft message on a link, reaches all peers, and is repeated. These facts
 //! therefore need no acknowledgement, and no recovery after a change of leader.

@@ -1,4 +1,4 @@
-//! The snapshot messages of level 3 and later, and their encoding.
+//! The snapshot messages, and their encoding.
 //!
 //! The bytes of a snapshot travel as [`StateMessage`](crate::types::message::StateMessage), which
 //! replicas of level 2 also understand.
@@ -105,35 +105,35 @@ pub struct Advert {
     pub backlog_after: Option<LogIndex>,
     /// From an earlier release: it asks the leader to log that the snapshot at this index was adopted.
     pub adopted: Option<LogIndex>,
-    /// To peers of level 6: the snapshot that it has stored for an adoption.
+    /// The snapshot that it has stored for an adoption.
     pub candidate: Option<Candidate>,
-    /// To peers of level 6: `snapshot` is marked as not clean.
+    /// `snapshot` is marked as not clean.
     pub is_snapshot_speculative: bool,
-    /// To peers of level 8: the last check that confirmed `snapshot`, if its origin is recorded.
+    /// The last check that confirmed `snapshot`, if its origin is recorded.
     pub snapshot_confirmed: Option<LogIndex>,
-    /// To peers of level 8: a check has cast doubt on its database.
+    /// A check has cast doubt on its database.
     pub is_in_doubt: bool,
-    /// To peers of level 8: its last save failed, or the next would not fit.
+    /// Its last save failed, or the next would not fit.
     pub has_failed_save: bool,
-    /// To peers of level 11. `None` if something waits for a snapshot, or its release cannot tell.
+    /// `None` if something waits for a snapshot.
     pub leeway: Option<Leeway>,
-    /// To peers of level 11.
+    /// Its replay mark and its shortcut.
     pub replay: ReplayAdvert,
 }
 
 impl Advert {
-    /// The part that a peer below level 11 can decode.
-    fn below_level_11(self) -> Self {
+    /// The part that fits the third encoding. Release 0.7.0 accepts only the shortest that fits.
+    fn third_form(self) -> Self {
         Self { leeway: None, replay: ReplayAdvert::default(), ..self }
     }
 
-    /// The part that a peer below level 8 can decode.
-    fn below_level_8(self) -> Self {
+    /// The part that fits the second encoding.
+    fn second_form(self) -> Self {
         Self {
             snapshot_confirmed: None,
             is_in_doubt: false,
             has_failed_save: false,
-            ..self.below_level_11()
+            ..self.third_form()
         }
     }
 
@@ -157,7 +157,7 @@ pub enum SnapshotMessage {
     Manifest(u64, Manifest),
     /// Requests the committed entries after this index.
     FetchEntries(LogIndex),
-    /// To a leader of level 8: the sender no longer vouches for the candidate that it has advertised.
+    /// To the leader: the sender no longer vouches for the candidate that it has advertised.
     Withdraw(u64),
     /// The answer to the `Withdraw` with this number: the leader's term, and the end of its log.
     Withdrawn(u64, Term, LogIndex),
@@ -180,7 +180,7 @@ const INDEX_MAX: u64 = u64::MAX / 2;
 impl SnapshotMessage {
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         match self {
-            Self::Advert(advert) if *advert != advert.below_level_11() => {
+            Self::Advert(advert) if *advert != advert.third_form() => {
                 out.put_u8(ADVERT_OF_LEVEL_11);
                 put_advert_of_level_8(out, advert);
                 put_option(out, advert.leeway.as_ref(), put_leeway);
@@ -188,7 +188,7 @@ impl SnapshotMessage {
                 put_option(out, advert.replay.shortcut, put_index);
                 out.put_u8(advert.replay.is_about_to_load.into());
             }
-            Self::Advert(advert) if *advert != advert.below_level_8() => {
+            Self::Advert(advert) if *advert != advert.second_form() => {
                 out.put_u8(ADVERT_OF_LEVEL_8);
                 put_advert_of_level_8(out, advert);
             }
@@ -246,7 +246,7 @@ impl SnapshotMessage {
                 Self::Advert(advert.ok_or("an advert with empty marks")?)
             }
             ADVERT_OF_LEVEL_8 => {
-                let advert = Some(advert_of_level_8(rest)?).filter(|it| *it != it.below_level_8());
+                let advert = Some(advert_of_level_8(rest)?).filter(|it| *it != it.second_form());
                 Self::Advert(advert.ok_or("an advert with empty marks")?)
             }
             ADVERT_OF_LEVEL_11 => Self::Advert(advert_of_level_11(rest)?),

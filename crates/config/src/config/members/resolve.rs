@@ -15,7 +15,7 @@ use crate::config::settings::{BootstrapMode, MovedFrom};
 use crate::config::topology::Topology;
 use crate::config::yaml::Value;
 use crate::config::{ConfigError, Configuration, Place};
-use crate::types::members::{MemberChange, MemberTable, ShardId, ShardName};
+use crate::types::members::{MemberTable, ShardId, ShardName};
 
 const KEY: &str = "membership.table";
 const PRINT: &str = "mako-raft member list --yaml";
@@ -180,33 +180,19 @@ fn translate_move(
     if table.has_had(wanted.layout()) || !takes_over && !follows {
         return Ok(None);
     }
-    let refused = |found: String| {
-        let expected = "a change that mako-raft member could make";
-        ConfigError::new(
-            Place::whole(&files.arguments.files.join(", ")),
-            "raft.moved_from",
-            found,
-            expected,
-        )
-    };
     let mut next = table.next_version();
-    let mut added = Vec::new();
-    for member in &wanted.members {
-        match next.members.iter_mut().find(|known| known.name == member.name) {
-            Some(known) => known.address = member.address.clone(),
-            None => added.push(member),
+    for known in &mut next.members {
+        if let Some(member) = wanted.named(&known.name) {
+            known.address = member.address.clone();
         }
     }
-    if added.iter().filter(|member| member.is_voter()).count() > 1 {
-        return Err(refused("more than one new voter".to_owned()));
-    }
-    let added = added.iter().map(|it| MemberChange::Add(it.name.clone(), it.address.clone()));
-    let removed = table.staying().filter(|member| wanted.named(&member.name).is_none());
-    for change in added.chain(removed.map(|member| MemberChange::Remove(member.name.clone()))) {
-        next = change.apply(&next).map_err(refused)?;
-    }
     if next.layout() != wanted.layout() {
-        return Err(refused("partitions that differ from the member table".to_owned()));
+        return Err(ConfigError::new(
+            Place::whole(&files.arguments.files.join(", ")),
+            "raft.moved_from",
+            "other processes or partitions than the member table has",
+            "only other hosts and ports; use mako-raft member to add or remove a process",
+        ));
     }
     // However much changes, it must not outrank a version that the shard has committed meanwhile.
     next.version = table.next_version().version;

@@ -70,8 +70,8 @@ impl Topology {
             row.push(site.id);
         }
         let ShardId { fingerprint, names: names_fingerprint, .. } = table.shard;
-        let (taken_out, table) = (Vec::new(), Some(table));
-        Self { processes, sites, partitions, me, fingerprint, names_fingerprint, taken_out, table }
+        let table = Some(table);
+        Self { processes, sites, partitions, me, fingerprint, names_fingerprint, table }
     }
 }
 
@@ -90,10 +90,6 @@ impl Configuration {
             settings.preferred_leader =
                 process.map_or(PreferredLeader::Nobody, |it| PreferredLeader::Site(it.sites[0]));
         }
-        settings.restore = settings.restore.and_then(|mut order| {
-            order.survivor = same(order.survivor)?.id;
-            Some(order)
-        });
         let (arguments, warnings) = (self.arguments.clone(), self.warnings.clone());
         let members_file = self.members_file.clone();
         Self { topology, former: None, settings, arguments, warnings, members_file }

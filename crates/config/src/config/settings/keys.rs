@@ -44,7 +44,6 @@ pub(super) enum Kind {
     StatusListen,
     ControlPort,
     ControlSocket,
-    Restore,
     MovedFrom,
     LevelMax,
 }
@@ -374,17 +373,9 @@ pub const KEYS: &[Key] = &[
         kind: Kind::Time { min: 0, max: 90 * 24 * HOUR_MS, field: |settings| &mut settings.tls.ca_overlap_ms },
     },
     Key {
-        name: "restore",
-        default: "",
-        about: "Lets the named process [continue the shard alone](recovery.md#continue-from-one-survivor). The survivor logs \
-                the value to use, which works only once.",
-        kind: Kind::Restore,
-    },
-    Key {
         name: "moved_from",
         default: "",
-        about: "Declares that the hosts, ports or processes in the files have \
-                [changed](membership.md#change-members-by-editing-the-files).",
+        about: "Declares that the hosts or ports of a stopped shard have [changed](membership.md#move-a-stopped-shard).",
         kind: Kind::MovedFrom,
     },
     Key {
@@ -429,9 +420,6 @@ impl Key {
             Kind::StatusListen => "off, or addresses and names as in listen".to_owned(),
             Kind::ControlPort => "a port from 1 to 65535".to_owned(),
             Kind::ControlSocket => "off, or a path of at most 107 bytes".to_owned(),
-            Kind::Restore => {
-                "the name of a voting process, a colon, and the lineage's 16 hexadecimal digits (separate several with commas)".to_owned()
-            }
             Kind::MovedFrom => "16 hexadecimal digits, or the shard's former files (comma-separated or as a list)".to_owned(),
             Kind::LevelMax => "a whole number from 11".to_owned(),
         }

@@ -26,7 +26,7 @@ use super::sections::Table;
 use super::topology::Topology;
 use super::yaml;
 use super::{Arguments, ConfigError, Place};
-use crate::ids::{Level, ProcessId, SiteId};
+use crate::ids::{Level, SiteId};
 #[doc(inline)]
 pub use crate::types::introduction::BootstrapMode;
 #[doc(inline)]
@@ -140,21 +140,10 @@ pub struct Settings {
     pub control_socket: Option<ControlPlace>,
     /// The certificates, and what uses them.
     pub tls: TlsSettings,
-    /// The operator's act: whom this process lets begin the next generation.
-    pub restore: Option<RestoreOrder>,
     /// The operator's order: what the shard was before hosts, ports or processes changed.
     pub moved_from: Option<MovedFrom>,
     /// The highest level that this process says it speaks.
     pub level_max: Level,
-}
-
-/// `raft.restore`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RestoreOrder {
-    /// The process that has the log.
-    pub survivor: ProcessId,
-    /// The lineages (one per group) that it may continue alone.
-    pub lineages: Vec<u64>,
 }
 
 /// `raft.moved_from`.
@@ -301,7 +290,6 @@ impl Default for Settings {
             control_port: None,
             control_socket: None,
             tls: TlsSettings::default(),
-            restore: None,
             moved_from: None,
             level_max: Level(0),
         };

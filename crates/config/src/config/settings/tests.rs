@@ -4,9 +4,9 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-use super::{markdown_table, ControlPlace, Durability, ElectionCodes, MovedFrom, PreferredLeader, RestoreOrder, Settings, KEYS};
+use super::{markdown_table, ControlPlace, Durability, ElectionCodes, MovedFrom, PreferredLeader, Settings, KEYS};
 use crate::config::tests::{Files, SHARD};
-use crate::ids::{Level, Levels, ProcessId, SiteId};
+use crate::ids::{Level, Levels, SiteId};
 use crate::types::snapshot::OnStepDown;
 
 /// [`SHARD`] with a `raft` section that begins on line 7; its first key is on line 8.
@@ -65,7 +65,6 @@ fn the_defaults_are_those_of_the_contract() {
         status_listen: None,
         control_port: None,
         control_socket: None,
-        restore: None,
         moved_from: None,
         level_max: Levels::OURS.max,
     };
@@ -79,7 +78,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
                 slow_member_ms: 100\n  drain_ms: 1\n  submit_wait_ms: 2\n  apply_backlog_ms: 3\n  busy_poll_us: 0\n  preferred_leader: s202\n  \
                 election_codes: {first: null, gained: 0, lost: ~}\n  queue_bytes: 1MiB\n  log_memory_bytes: 2 GiB\n  \
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  link_bytes_per_s: 3 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
-                listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
+                listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  control_port: 9100\n  control_socket: /run/mine.sock\n  \
                 long_replay_ms: 60\n  on_step_down: reload\n  pause_timeout_ms: 70\n  check_interval_ms: 80\n  spill_dir: /scratch\n  state_dir: /state\n  spill_bytes: 0\n  \
                 cluster: /cluster.yml\n  tls:\n    cluster_ca: /others\n    operators: [ops, backup]\n    backup_operators: vault\n    ca: /ca\n    cert: /cert\n    key: /key\n    mode: optional\n    status: mutual\n    ca_overlap_ms: 90\n  \
                 moved_from: 0000000000000123\n  level_max: 11\n";
@@ -138,10 +137,6 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         status_listen: Some(vec![("localhost".into(), None), ("127.0.0.9".into(), Some(80))]),
         control_port: Some(9_100),
         control_socket: Some(ControlPlace::At("/run/mine.sock".into())),
-        restore: Some(RestoreOrder {
-            survivor: ProcessId(1),
-            lineages: vec![0x00ab_cdef_0123_4567, 1],
-        }),
         moved_from: Some(MovedFrom::Fingerprint(0x123)),
         level_max: Level::CURRENT,
     };
@@ -403,21 +398,6 @@ fn values_that_do_not_go_together_are_refused_at_the_one_that_was_given() {
             "  heartbeat_ms: 400\n  election_ms: 350\n",
             "a.yml:9: raft.election_ms: election_ms 350 is too short for heartbeat_ms 400 and tick_ms 10; expected \
              election_ms of at least heartbeat_ms + 2 * tick_ms = 420",
-        ),
-        (
-            "  restore: p1\n",
-            "a.yml:8: raft.restore: \"p1\"; expected the name of a voting process, a colon, and the lineage's 16 hexadecimal \
-             digits (separate several with commas)",
-        ),
-        (
-            "  restore: p7:0123456789abcdef\n",
-            "a.yml:8: raft.restore: no voting process \"p7\"; expected the name of a voting process, such as \"p1\", a colon, and a \
-             lineage",
-        ),
-        (
-            "  restore: p1:0123456789abcde\n",
-            "a.yml:8: raft.restore: \"p1:0123456789abcde\"; expected the name of a voting process, a colon, and the lineage's 16 \
-             hexadecimal digits (separate several with commas)",
         ),
         (
             "  moved_from: 123\n",

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use super::keys::{Key, Kind};
-use super::{BootstrapMode, ControlPlace, Durability, ElectionCodes, MovedFrom, Places, PreferredLeader, RestoreOrder, Settings};
+use super::{BootstrapMode, ControlPlace, Durability, ElectionCodes, MovedFrom, Places, PreferredLeader, Settings};
 use crate::config::error::quoted;
 use crate::config::host::{self, ALL_INTERFACES};
 use crate::config::nearest::nearest;
@@ -163,13 +163,6 @@ pub(super) fn set(
                 _ => return Err(refused()),
             }
         }
-        Kind::Restore => {
-            settings.restore = match &node.value {
-                Value::Null => None,
-                Value::Scalar(text) => Some(restore_order(text, topology, refused)?),
-                _ => return Err(refused()),
-            }
-        }
         Kind::MovedFrom => {
             settings.moved_from = match &node.value {
                 Value::Null => None,
@@ -198,27 +191,6 @@ pub(super) fn set(
         }
     }
     Ok(())
-}
-
-fn restore_order(
-    text: &str,
-    topology: Option<&Topology>,
-    refused: impl Fn() -> Refusal,
-) -> Result<RestoreOrder, Refusal> {
-    let (name, lineages) = text.rsplit_once(':').ok_or_else(&refused)?;
-    let processes = topology.map(|topology| topology.processes.as_slice()).unwrap_or_default();
-    let Some(survivor) = processes.iter().find(|process| process.name == name && process.role == Role::Voter) else {
-        let voters = processes.iter().filter(|process| process.role == Role::Voter);
-        let near = nearest(name, voters.map(|process| process.name.as_str())).unwrap_or_default();
-        return Err(Refusal {
-            within: None,
-            found: format!("no voting process {}", quoted(name)),
-            expected: format!("the name of a voting process, such as {}, a colon, and a lineage", quoted(near)),
-        });
-    };
-    let lineages: Option<Vec<u64>> = lineages.split(',').map(|digits| sixteen_digits(digits.trim())).collect();
-    let lineages = lineages.ok_or_else(&refused)?;
-    Ok(RestoreOrder { survivor: survivor.id, lineages })
 }
 
 /// A lineage or a fingerprint, as our lines have it.

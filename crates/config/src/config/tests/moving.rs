@@ -2,7 +2,6 @@
 
 use super::Files;
 use crate::config::Configuration;
-use crate::ids::ProcessId;
 
 /// A process, and the port behind which those of its sites begin.
 type Place = (&'static str, u16);
@@ -24,46 +23,28 @@ const THREE: [Place; 3] = [("a", 100), ("b", 200), ("c", 300)];
 
 /// What comes of new files for a shard that had the `former` processes.
 fn change(former: &[Place], present: &[Place]) -> Result<Configuration, String> {
-    let files = Files::with(&(shard(present) + "raft: {moved_from: before.yml}\n"));
+    let files = Files::with(&(shard(present) + "raft: {data_dir: data, moved_from: before.yml}\n"));
     std::fs::write(files.path("before.yml"), shard(former)).unwrap();
     files.load(&["-P", "a"])
 }
 
 #[test]
-fn processes_move_and_come_and_go_at_the_end() {
-    let moved = change(&THREE, &[("a", 100), ("b", 900), ("c", 300)]).unwrap();
+fn processes_move_and_may_take_the_address_of_another() {
+    let moved = change(&THREE, &[("a", 100), ("b", 300), ("c", 900)]).unwrap();
     let (former, present) = (moved.former.as_ref().unwrap(), &moved.topology);
-    assert_eq!((former.processes[1].listen_port, present.processes[1].listen_port), (200, 900));
+    assert_eq!((former.processes[1].listen_port, present.processes[1].listen_port), (200, 300));
     assert_eq!(former.names_fingerprint, present.names_fingerprint);
-    assert_eq!(
-        moved.former_fingerprints(),
-        Some((former.fingerprint, Some(former.names_fingerprint)))
-    );
-    let five = [THREE.as_slice(), &[("d", 400), ("e", 500)]].concat();
-    let grown = change(&THREE, &five).unwrap();
-    assert_eq!((grown.topology.processes.len(), grown.topology.taken_out.len()), (5, 0));
-    let shrunk = change(&five, &THREE).unwrap().topology;
-    assert_eq!((shrunk.processes.len(), shrunk.taken_out.len()), (3, 2));
-    assert_eq!(shrunk.name_of(ProcessId(4)), "e");
+    assert_eq!(moved.former_fingerprint(), Some(former.fingerprint));
 }
 
 #[test]
-fn a_change_that_would_mix_processes_up_is_refused_with_its_cause() {
+fn any_other_change_is_refused_with_its_cause() {
+    let other = &["other processes or partitions", "mako-raft member"];
     let cases: [(&[Place], &[&str]); 5] = [
-        (
-            &[("a", 100), ("c", 300)],
-            &[
-                "process \"b\" is number 2 in ",
-                "but \"c\" has that position here",
-                "only the last processes can be removed this way, starting with \"c\"",
-            ],
-        ),
-        (
-            &[("a", 100), ("d", 400), ("b", 200), ("c", 300)],
-            &["\"d\" after all processes of ", "add new processes at the end"],
-        ),
-        (&[("a", 100), ("x", 200), ("c", 300)], &["\"b\" to keep its name"]),
-        (&[("a", 100), ("b", 300), ("c", 900)], &["which is the address of \"c\" in "]),
+        (&THREE[..2], other),
+        (&[("a", 100), ("b", 200), ("c", 300), ("d", 400)], other),
+        (&[("a", 100), ("x", 200), ("c", 300)], other),
+        (&[("a", 100), ("c", 300), ("b", 200)], other),
         (&THREE, &["has the same processes, hosts and ports as these files"]),
     ];
     for (present, parts) in cases {
@@ -80,8 +61,9 @@ fn former_files_are_named_as_seen_from_the_file_that_names_them_and_have_to_be_t
     let message = missing.load(&["-P", "a"]).unwrap_err();
     assert!(message.contains("raft.moved_from: gone.yml does not exist"), "{message}");
     let files = Files::with(&shard(&THREE));
-    std::fs::write(files.path("before.yml"), shard(&THREE[..2])).unwrap();
+    std::fs::write(files.path("before.yml"), shard(&THREE).replace(":300", ":900")).unwrap();
     let named = files.path("before.yml");
     let files = files.variable("MAKO_RAFT_MOVED_FROM", named);
-    assert_eq!(files.load(&["-P", "a"]).unwrap().former.unwrap().processes.len(), 2);
+    assert!(files.load(&["-P", "a", "-r", "data"]).unwrap().former.is_some());
+    assert!(files.load(&["-P", "a"]).unwrap_err().contains("a shard in memory"));
 }

@@ -35,7 +35,7 @@ pub fn init_end(now: Time) -> Time {
 
 /// The connected voters that have no lineage, including this process if it may take part.
 pub fn unformed(view: &View) -> Unformed {
-    let founders = view.config.founders();
+    let founders = &view.config.voters;
     let peers = view
         .peers
         .connected()
@@ -58,8 +58,6 @@ pub fn unformed(view: &View) -> Unformed {
 pub enum Obstacle {
     /// It has met members of a lineage, whose leader must admit it.
     Admission,
-    /// `raft.restore` names this survivor.
-    Survivor(ProcessId),
     /// `raft.bootstrap` is `manual`.
     Init,
     /// A member table proves that the shard has existed.
@@ -79,8 +77,6 @@ pub struct Bootstrap {
     paxos: Forming,
     /// Members of a lineage that this process has met, and that have not announced a shutdown.
     members_met: BTreeSet<ProcessId>,
-    /// The survivor that `raft.restore` names.
-    survivor: Option<ProcessId>,
     /// Since when all voters have been connected and without a lineage.
     complete_since: Option<Time>,
     round_began: Time,
@@ -105,9 +101,8 @@ impl Bootstrap {
         let members =
             view.peers.connected().filter(|(_, it)| it.standing.as_ref().is_some_and(has_lineage));
         Self {
-            paxos: Forming::new(config.me, config.founders()),
+            paxos: Forming::new(config.me, config.voters.clone()),
             members_met: members.map(|(process, _)| process).collect(),
-            survivor: config.restore.as_ref().map(|command| command.survivor),
             complete_since: None,
             round_began: view.now,
             round_ms: 0,
@@ -194,7 +189,7 @@ impl Bootstrap {
 
     /// A new member table is in effect.
     pub fn members_changed(&mut self, view: &View) {
-        self.paxos.set_voters(view.config.founders());
+        self.paxos.set_voters(view.config.voters.clone());
         self.members_met.retain(|&process| view.peers.get(process).is_some());
     }
 
@@ -262,8 +257,7 @@ impl Bootstrap {
             return Some(Obstacle::Admission);
         }
         if self.knows_of_a_lineage(unformed) {
-            let survivor = self.survivor.filter(|_| self.members_met.is_empty());
-            return Some(survivor.map_or(Obstacle::Admission, Obstacle::Survivor));
+            return Some(Obstacle::Admission);
         }
         if let Some(peer) = other_shard {
             return Some(Obstacle::OtherShard(peer));
@@ -286,10 +280,9 @@ impl Bootstrap {
         evidence::unanswered_voter(view, &[]).map(Obstacle::Unanswered)
     }
 
-    /// `raft.restore` names a lineage, or one has been met and not every voter has denied having it.
+    /// A lineage has been met, and not every voter has denied having it.
     fn knows_of_a_lineage(&self, unformed: &Unformed) -> bool {
-        let is_named = self.survivor.is_some();
-        is_named || !self.members_met.is_empty() && !self.paxos.all_unformed(unformed)
+        !self.members_met.is_empty() && !self.paxos.all_unformed(unformed)
     }
 
     fn may_propose(&self, unformed: &Unformed, view: &View) -> bool {

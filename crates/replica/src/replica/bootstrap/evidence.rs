@@ -58,7 +58,7 @@ pub fn unanswered_voter(view: &View, accepted: &[Presence]) -> Option<ProcessId>
     let is_settled = |presence: Presence| {
         matches!(presence, Presence::Absent | Presence::Introduced) || accepted.contains(&presence)
     };
-    view.config.founders().into_iter().filter(|_| view.config.start.inquires).find(|&voter| {
+    view.config.voters.iter().copied().filter(|_| view.config.start.inquires).find(|&voter| {
         is_unknown(voter, view) && !view.contacts.presence(voter).is_some_and(is_settled)
     })
 }

@@ -5,7 +5,7 @@
 //!
 //! **The first election** needs so many connected members, each with its seat on disk, that they are
 //! a majority of all voter processes. That is more than Raft demands if release 0.7.0 has created the
-//! lineage without some voters, or if `raft.moved_from` changes their number.
+//! lineage without some voters.
 //!
 //! **A blank member leaves** its lineage in two cases:
 //!
@@ -29,7 +29,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::ids::{Files, MemberId, ProcessId, RunId, Time};
+use crate::ids::{MemberId, ProcessId, RunId, Time};
 use crate::replica::lineage::Lineage;
 use crate::replica::membership::peers::Peer;
 use crate::replica::membership::View;
@@ -77,8 +77,7 @@ impl Identity {
     /// Enough members are connected, each with its seat on disk, for the first election.
     pub fn are_enough_to_begin(&self, node: &Node, view: &View) -> bool {
         let lineage = node.lineage().id;
-        let founders = view.config.founders();
-        let others = founders.iter().filter_map(|&voter| view.member_of(voter, lineage));
+        let others = view.config.voters.iter().filter_map(|&voter| view.member_of(voter, lineage));
         let own = usize::from(self.taken().is_some_and(|(its, _)| its.id == lineage));
         own + others.count() >= view.config.founding_quorum()
     }
@@ -117,27 +116,18 @@ impl Identity {
         if !is_seated || !node.is_blank() || view.is_leaving || !view.may_vote() {
             return false;
         }
-        let others = view.config.founders().into_iter().filter(|&voter| voter != view.config.me);
+        let others = view.config.voters.iter().copied().filter(|&voter| voter != view.config.me);
         others.clone().all(|voter| has_nothing(voter, view)) && !may_still_begin(node, view)
     }
 }
 
 /// The lineage has not begun, and enough connected processes have or may take a seat in it.
 pub(super) fn may_still_begin(node: &Node, view: &View) -> bool {
-    let others = view.config.founders().into_iter().filter(|&voter| voter != view.config.me);
+    let others = view.config.voters.iter().copied().filter(|&voter| voter != view.config.me);
     let ours = others.filter(|&voter| {
         view.peers.get(voter).is_some_and(|peer| is_of(peer, voter, node.lineage()))
     });
-    // Only a member that still has the former files can begin with the smaller quorum.
-    let have_same_files = view.config.founders().into_iter().all(|voter| {
-        view.peers.get(voter).is_none_or(|peer| {
-            let is_outsider = peer.standing.is_some() && !is_of(peer, voter, node.lineage());
-            peer.run.is_some() && (peer.files == Files::Same || is_outsider)
-        })
-    });
-    let quorum =
-        if have_same_files { view.config.founding_quorum() } else { view.config.least_quorum() };
-    node.is_blank() && 1 + ours.count() >= quorum
+    node.is_blank() && 1 + ours.count() >= view.config.founding_quorum()
 }
 
 /// `process` is present, stays, and is empty or blank.
@@ -168,7 +158,6 @@ mod tests {
     use super::*;
     use crate::replica::membership::fixture::{lineage, member, standing, World};
     use crate::replica::message::Standing;
-    use crate::replica::FormerMembers;
 
     fn seated(world: &World) -> (Identity, Node) {
         let (mut identity, node) = (Identity::default(), world.node(lineage(7, 2)));
@@ -202,21 +191,6 @@ mod tests {
         assert!(!leaves_after(&mut world, 60_000), "process 2 may hold logs");
         world.connect(2, standing(None));
         assert!(!leaves_after(&mut world, BLANK_MS - 1) && leaves_after(&mut world, 1));
-    }
-
-    #[test]
-    fn a_lineage_cannot_begin_if_the_files_have_since_grown_by_a_voter() {
-        let mut world = World::new(0);
-        let voters = vec![ProcessId(0), ProcessId(1)];
-        world.config.former = Some(FormerMembers { voters, learners: Vec::new() });
-        let (_, node) = seated(&world);
-        world.connect(1, standing(Some((lineage(7, 2), member(1)))));
-        world.connect(2, standing(None));
-        assert!(!may_still_begin(&node, &world.view()));
-        world.peers.connected_mut(ProcessId(2)).unwrap().files = Files::Former;
-        assert!(!may_still_begin(&node, &world.view()), "process 2 has no seat");
-        world.peers.connected_mut(ProcessId(1)).unwrap().files = Files::Former;
-        assert!(may_still_begin(&node, &world.view()));
     }
 
     #[test]

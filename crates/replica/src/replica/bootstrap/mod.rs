@@ -71,4 +71,4 @@ pub(super) use hold::Hold;
 pub(super) use identity::Identity;
 pub(super) use quorum::{is_dissolving, sees_majority, QuorumWatch};
 pub(super) use seniority::Seniority;
-pub(super) use survivor::{better_survivor, is_own_command, pending_command, Survivor};
+pub(super) use survivor::{better_survivor, Survivor};

@@ -82,7 +82,7 @@ pub fn mismatch(bootstrap: &Bootstrap, view: &View) -> Option<String> {
         (Obstacle::OtherShard(peer), _) => {
             format!("{text}; {}", other_shard(peer, view))
         }
-        (Obstacle::Admission | Obstacle::Survivor(_), _) => return None,
+        (Obstacle::Admission, _) => return None,
         (Obstacle::Init | Obstacle::Table | Obstacle::Voters, _)
             if bootstrap.has_all_voters(view) =>
         {
@@ -128,9 +128,6 @@ pub fn init_refusal(bootstrap: &Bootstrap, view: &View) -> Option<String> {
                 .next()
                 .map_or("a running process".to_owned(), |it| it.to_string())
         ),
-        Obstacle::Survivor(survivor) => {
-            format!("raft.restore names {survivor} as the survivor; remove the setting first")
-        }
         _ if !unformed(view).contains_key(&view.config.me) => {
             "this process is a learner, has been moved or is shutting down; choose a voter".into()
         }
@@ -154,7 +151,7 @@ pub fn init_wait(bootstrap: &Bootstrap, view: &View) -> String {
 /// The voters that keep the shard from being created, and what the operator can do about them.
 pub fn missing_voters(view: &View) -> Option<String> {
     let present = unformed(view);
-    let missing = view.config.founders().into_iter().filter(|it| !present.contains_key(it));
+    let missing = view.config.voters.iter().copied().filter(|it| !present.contains_key(it));
     let missing = missing.filter(|&it| it != view.config.me);
     let names: Vec<String> = missing.map(|it| it.to_string()).collect();
     let them = match names.len() {
@@ -162,12 +159,9 @@ pub fn missing_voters(view: &View) -> Option<String> {
         1 => "it",
         _ => "them",
     };
-    let remedy = match view.config.former {
-        Some(_) => "the voters of the former files, remove raft.moved_from".to_owned(),
-        None => format!("{them}, remove {them} from the files and restart the others"),
-    };
     Some(format!(
-        "start {}, or check the addresses. To create a new shard without {remedy}",
+        "start {}, or check the addresses. To create a new shard without {them}, remove {them} from \
+         the files and restart the others",
         names.join(", ")
     ))
 }

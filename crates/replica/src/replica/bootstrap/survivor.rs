@@ -1,9 +1,6 @@
 //! Decides whether a member may force a new cluster: continue alone, as the next generation of its
 //! lineage, after more members were lost than the shard tolerates.
 //!
-//! The operator asks the survivor directly, or starts a process with `raft.restore`. That setting
-//! names the survivor and its lineage, so it takes effect at most once.
-//!
 //! The later generation wins. A member of an earlier one that meets it stops serving, because two
 //! leaders would let two hosts execute. It keeps its data for the operator until it is restarted.
 
@@ -15,10 +12,6 @@ use crate::replica::node::Node;
 
 use super::identity::{may_still_begin, Identity};
 use super::quorum::{sees_later_member, sees_majority, QuorumWatch};
-
-/// `raft.restore` takes effect after this many election timeouts without a majority. A late election
-/// or a reconnection is not a loss of members.
-const STUCK_ELECTIONS: u64 = 4;
 
 /// A member that has been asked to force a new cluster.
 pub struct Survivor<'a> {
@@ -35,7 +28,7 @@ impl<'a> Survivor<'a> {
         Self { view, node, stuck_ms: quorum.lost_ms(view.now), sees_a_majority }
     }
 
-    /// For a direct command. The error says why it is refused.
+    /// The error says why it is refused.
     pub fn check(&self) -> Result<(), String> {
         self.check_state()?;
         // What the others have reported about their logs may be out of date.
@@ -53,11 +46,6 @@ impl<'a> Survivor<'a> {
             )),
             None => Ok(()),
         }
-    }
-
-    /// For `raft.restore`, which is repeated: a leader may still appear, so it is not acted on yet.
-    pub fn should_wait(&self) -> bool {
-        self.check_state().is_ok() && self.stuck_ms < STUCK_ELECTIONS * self.view.election_ms
     }
 
     fn check_state(&self) -> Result<(), String> {
@@ -143,21 +131,6 @@ fn fresh_ms(view: &View) -> u64 {
     view.at_least_round_trips(2, 2 * STANDING_MS)
 }
 
-/// The survivor that this process's `raft.restore` names, and its lineage, while the setting applies to it.
-pub fn pending_command(view: &View) -> Option<(ProcessId, u64)> {
-    let command = view.config.restore.as_ref()?;
-    let lineage =
-        command.lineages.iter().find(|&&it| view.member_of(command.survivor, it).is_some())?;
-    Some((command.survivor, *lineage))
-}
-
-/// This process's `raft.restore` names itself and its present lineage.
-pub fn is_own_command(node: &Node, view: &View) -> bool {
-    view.config.restore.as_ref().is_some_and(|command| {
-        command.survivor == view.config.me && command.lineages.contains(&node.lineage().id)
-    })
-}
-
 /// A connected member whose log would win an election against this one's, and may hold committed
 /// logs that this one lacks. A witness does not count, because it cannot serve.
 pub fn better_survivor(node: &Node, view: &View) -> Option<ProcessId> {
@@ -191,10 +164,8 @@ mod tests {
     fn a_brief_loss_of_the_majority_is_not_enough() {
         let world = World::new(0);
         let node = world.node(lineage(7, 3));
-        let verdict = |ms| {
-            (survivor(&world, &node, ms).check().is_ok(), survivor(&world, &node, ms).should_wait())
-        };
-        assert_eq!([999, 1_000, 1_200].map(verdict), [(false, true), (true, true), (true, false)]);
+        let is_allowed = |ms| survivor(&world, &node, ms).check().is_ok();
+        assert_eq!([999, 1_000].map(is_allowed), [false, true]);
         let connected = Survivor { sees_a_majority: true, ..survivor(&world, &node, 9_000) };
         assert!(connected.check().is_err_and(|why| why.contains("majority")));
     }

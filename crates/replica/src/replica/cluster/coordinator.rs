@@ -95,7 +95,7 @@ impl Partner {
         Self { name, incarnation: report.incarnation(), term: report.term }
     }
 
-    /// An earlier release names no incarnation, but a lower term gives an old copy away too.
+    /// A lower term gives an old copy away too.
     fn has_sent(&self, report: &ShardReport) -> bool {
         (&self.name, self.incarnation) == (&report.leader.name, report.incarnation())
             && report.term >= self.term

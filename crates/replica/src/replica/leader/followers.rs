@@ -250,13 +250,7 @@ impl Followers<'_> {
             let is_heard =
                 peer.heard.is_some_and(|at| self.view.ms_since(at) < self.view.election_ms);
             let can_take = peer.report.is_some_and(|report| {
-                // An earlier release does not say whether it has a disk, or whether its
-                // acknowledgement was lost with a link.
-                let may_have_disk = node.log().has_older() && !peer.has_stalled(self.view.now);
-                let waits_for_disk = report.credit.is_some_and(|credit| {
-                    let may_wait = may_have_disk && credit.received > matched;
-                    report.health.map_or(may_wait, |it| it.waits_for_disk)
-                });
+                let waits_for_disk = report.health.is_some_and(|it| it.waits_for_disk);
                 report.has_space(peer.last_entry(matched)) && !waits_for_disk
             });
             ready.extend((matched > commit || is_heard && can_take).then_some(process));
@@ -439,14 +433,14 @@ impl Followers<'_> {
         };
         let (member, advert) = (peer.member_in(node.lineage().id), self.sources.get(process));
         let report = peer.report.unwrap_or_default();
-        // An earlier release reports no health, so its callbacks are judged by their lag.
+        // A voter has no health until its first report as a follower.
         let has_replayed = report
             .health
             .map_or(self.leading.keeps_up(report.delivered), |_| peer.progress.has_replayed());
         let database = match advert {
             _ if report.is_witness => DatabaseState::Missing,
             Some(advert) => advert.database,
-            // An earlier release says only that it should not lead.
+            // A host without snapshots sends no advert.
             None if report.lost_accepted => DatabaseState::Speculative,
             None => DatabaseState::Clean,
         };

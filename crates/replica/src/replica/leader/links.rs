@@ -4,7 +4,7 @@ use crate::ids::ProcessId;
 use crate::types::assessment::{LinkEnd, MissingLink};
 use crate::types::message::LinkReport;
 
-/// `voters` has a report for each voter that the leader hears, unless it runs an earlier release.
+/// `voters` has a report for each voter that the leader hears.
 ///
 /// A process counts as running if some voter of this shard has a link to it. One that has died is
 /// reported by its own shard, and not as a missing link of every other process.

@@ -12,7 +12,7 @@ use crate::replica::message::{PeerMessage, Standing};
 use crate::replica::node::{members, Node};
 
 use super::peers::Peer;
-use super::{moving, Leader};
+use super::{unlisted, Leader};
 
 /// A change of the Raft configuration.
 #[derive(Debug, PartialEq, Eq)]
@@ -100,7 +100,7 @@ impl Admission {
             .or_else(|| due_admission(leader))
             .or_else(|| departure().map(|(id, process)| Change::Depart(id, process)))
             .or_else(|| {
-                moving::due_removal(leader).map(|(id, process)| Change::Remove(id, process))
+                unlisted::due_removal(leader).map(|(id, process)| Change::Remove(id, process))
             })
     }
 
@@ -235,7 +235,7 @@ fn others_hold(Leader { node, view, .. }: &Leader, newcomer: &Member, start: Log
 
 fn due_admission(Leader { node, view, .. }: &Leader) -> Option<Change> {
     let may_join = |&(process, _): &(ProcessId, &Peer)| {
-        moving::may_be_admitted(view, process) && !view.registry.is_leaving(process)
+        view.config.belongs(process) && !view.registry.is_leaving(process)
     };
     view.peers.connected().filter(may_join).find_map(|(process, peer)| {
         let run = peer.run.filter(|_| needs_a_seat(node, peer))?;

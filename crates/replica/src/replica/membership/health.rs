@@ -1,6 +1,6 @@
 //! Builds the leader's view of the members, by which it judges changes of the member table.
 
-use crate::ids::{Files, LogIndex, MemberId, ProcessId};
+use crate::ids::{LogIndex, MemberId, ProcessId};
 use crate::replica::node::Node;
 use crate::types::assessment::{Assessment, StopRefusal};
 
@@ -22,7 +22,6 @@ pub struct Own {
 pub fn leader_view(leader: &Leader, own: Own, assessment: &Assessment) -> LeaderView {
     let Leader { node, view, .. } = leader;
     let conf = node.log().conf_state();
-    let configured = node.members().processes(&[&conf.voters[..], &conf.learners].concat());
     let processes = view.config.voters.iter().chain(&view.config.learners);
     LeaderView {
         me: view.config.me,
@@ -36,9 +35,6 @@ pub fn leader_view(leader: &Leader, own: Own, assessment: &Assessment) -> Leader
         is_successor: node.lineage().generation > 1,
         needs_follower: own.needs_follower,
         inherited: LogIndex(node.lineage().inherited),
-        has_mixed_files: view.registry.table().is_none()
-            && (view.peers.connected().any(|(_, peer)| peer.files != Files::Same)
-                || configured.iter().any(|&process| !view.config.belongs(process))),
         members: processes.map(|&process| member_health(leader, assessment, process)).collect(),
     }
 }

@@ -23,7 +23,7 @@ fn lowest(view: &View, node: Option<&Node>, declared: u32) -> (u32, Option<Forma
             (format, FormatObstacle::Format(process, format))
         }
     };
-    // A process that only `raft.moved_from` lists counts until Raft has removed it.
+    // A process that is no longer listed counts until Raft has removed it.
     let counts = |&(process, _): &(ProcessId, &Peer)| {
         view.config.belongs(process)
             || node.is_none_or(|node| member_processes(node).contains(&process))

@@ -10,7 +10,7 @@
 //! - `listing.rs`: the id that the table of a named shard gives to such a process
 //! - `host_format.rs`: which format the hosts may write
 //! - `view.rs`: what the components here and in `bootstrap/` read
-//! - `moving.rs`: changes by `raft.moved_from` in a shard that has no member table yet
+//! - `unlisted.rs`: the removal of Raft members that the table no longer lists
 //!
 //! # Design
 //!
@@ -25,10 +25,6 @@
 //!   name is refused if it was started at another address or has an earlier Raft id. The state of a
 //!   move and the owning lineage are encoded in the table's list of earlier layouts, so that
 //!   version 0.2.0 still reads the table.
-//! - With `raft.moved_from`, members are added and removed only when all processes have the same
-//!   files, because the next leader would otherwise undo the change.
-//! - While the files disagree on the number of processes, a bootstrap needs all of them. A majority
-//!   of three and a majority of five need not overlap.
 //! - A new member joins as a learner, and is promoted once the other voters hold the Raft log up to
 //!   its log start and a majority is keeping up.
 //! - Peers also exchange the table when they connect, and the highest version within a lineage
@@ -53,12 +49,12 @@ pub(super) mod fixture;
 pub(super) mod health;
 pub(super) mod host_format;
 pub(super) mod listing;
-pub(super) mod moving;
 pub(super) mod peers;
 pub(super) mod registry;
 pub(super) mod relay;
 pub(super) mod safety;
 pub(super) mod table_choice;
+pub(super) mod unlisted;
 mod view;
 
 pub(super) use registry::Exclusion;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raft::eraftpb::MessageType;
 
-use crate::ids::{Files, LogIndex, MemberId, ProcessId, RunId, Term, Time};
+use crate::ids::{LogIndex, MemberId, ProcessId, RunId, Term, Time};
 
 use crate::replica::flow::FlowController;
 use crate::replica::lineage::Member;
@@ -64,8 +64,6 @@ pub struct Peer {
     pub former_heard: Option<Time>,
     /// From its last standing, which may have come on an earlier connection.
     pub declarations: Declarations,
-    /// Those that the run that was connected last was started with.
-    pub files: Files,
     /// It said goodbye and its connection is gone.
     pub departed: bool,
     /// Its connection is gone, and its port refuses others: the run has ended.
@@ -268,7 +266,6 @@ impl Peers {
                 report: peer.report,
                 heard: peer.heard,
                 former_heard: peer.former_heard,
-                files: peer.files,
                 departed: peer.is_leaving(),
                 progress: peer.progress,
                 round_trips: peer.round_trips.on_a_new_connection(),

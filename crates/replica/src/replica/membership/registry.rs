@@ -45,8 +45,6 @@ pub struct LeaderView {
     pub needs_follower: bool,
     /// The last entry that the lineage has inherited.
     pub inherited: LogIndex,
-    /// A change by `raft.moved_from` is in progress.
-    pub has_mixed_files: bool,
     /// One for each member of the table, this process included.
     pub members: Vec<MemberHealth>,
 }
@@ -222,9 +220,6 @@ impl Registry {
             })
         } else if !view.knows_health {
             pending("the new leader to hear from the members")
-        } else if view.has_mixed_files {
-            let reason = "a change by raft.moved_from is in progress; finish it first";
-            Verdict::Refused(reason.to_owned())
         } else {
             match change.apply(table) {
                 Ok(next) => {

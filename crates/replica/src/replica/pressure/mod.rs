@@ -9,8 +9,7 @@
 //! - `account.rs`: which bytes count against `raft.queue_bytes`
 //! - `half_rate.rs`: the limit that drains a backlog
 //!
-//! Rates come from the slots and indexes that are reported anyway. The apply workers read no clock,
-//! and followers of earlier releases count too.
+//! Rates come from the slots and indexes that are reported anyway. The apply workers read no clock.
 //!
 //! # Design
 //!

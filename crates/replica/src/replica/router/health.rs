@@ -8,7 +8,7 @@ use crate::replica::snapshot;
 use crate::types::assessment::Health;
 
 impl Replica {
-    /// Whether each voter has a data directory. That is known only of connected ones from level 10 on.
+    /// Whether each voter has a data directory. That is known only of connected ones.
     pub fn voters_on_disk(&self) -> Vec<(ProcessId, Option<bool>)> {
         let Some(node) = self.node() else { return Vec::new() };
         let has_disk = |voter| match voter == self.config.me {

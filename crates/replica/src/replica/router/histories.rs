@@ -190,8 +190,7 @@ impl Replica {
     }
 
     /// Notices a leader whose log lacks entries that are committed here. That leader's own entries
-    /// may never commit, and an earlier release sends no history, so this lasts only until the logs
-    /// agree again.
+    /// may never commit, so this lasts only until the logs agree again.
     pub(super) fn is_contradicted_by(&mut self, leader: ProcessId, message: &Message) -> bool {
         let Some(node) = self.phase.node() else { return false };
         let Some(index) = node.contradiction(message) else {

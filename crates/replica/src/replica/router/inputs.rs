@@ -3,7 +3,7 @@
 use raft::eraftpb::{Entry, Message, MessageType};
 
 use super::{shard_view, Replica};
-use crate::ids::{Files, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time};
+use crate::ids::{LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time};
 use crate::replica::bootstrap::{self, Bootstrap};
 use crate::replica::message::{PeerMessage, Report};
 use crate::replica::milestone::Milestone;
@@ -138,7 +138,7 @@ impl Replica {
         } else {
             self.transfer.end(self.node().and_then(Node::leader), self.now());
         }
-        self.explain_moves();
+        self.explain_removal();
         self.check_leader();
         self.check_quorum();
         self.check_rivals();
@@ -193,11 +193,6 @@ impl Replica {
         self.send_member_table(peer);
         self.send(peer, PeerMessage::Standing(self.standing()));
         self.send_disk_report(peer);
-    }
-
-    /// After [`Replica::peer_up`]: that incarnation was started with these files.
-    pub fn peer_has_files(&mut self, peer: ProcessId, files: Files) {
-        self.peers.connected_mut(peer).into_iter().for_each(|peer| peer.files = files);
     }
 
     /// The link to `peer` is down.
@@ -281,7 +276,7 @@ impl Replica {
             PeerMessage::Disk(report) => peer.disk = Some(report),
             PeerMessage::Prefer(request) => self.propose_transfer_request(request),
             PeerMessage::Welcome(lineage, id) => self.on_welcome(from, lineage, id),
-            PeerMessage::Restore(lineage) => self.on_restore(from, lineage),
+            PeerMessage::Restore(_) => {}
             PeerMessage::AskFitness(theirs) => self.on_survey(from, theirs),
             PeerMessage::Fitness(theirs) => self.on_survey_answer(from, theirs),
             PeerMessage::State(..) | PeerMessage::Snapshot(..) | PeerMessage::Entries(..) => {

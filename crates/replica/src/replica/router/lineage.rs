@@ -18,9 +18,6 @@ use crate::replica::phase::Phase;
 use crate::replica::snapshot::Restart;
 use crate::types::introduction::{Introduction, Mandate};
 
-/// How often `raft.restore` is passed on to the survivor.
-const RESTORE_REPEAT_MS: u64 = 1_000;
-
 impl Replica {
     // Joining and leaving a lineage.
 
@@ -144,9 +141,6 @@ impl Replica {
             }
         }
         self.follow_bootstrap(progress);
-        if let Some((survivor, lineage)) = bootstrap::pending_command(&self.view()) {
-            self.send_at_most_every(RESTORE_REPEAT_MS, survivor, PeerMessage::Restore(lineage));
-        }
     }
 
     /// A Paxos message. A member answers with its standing.
@@ -250,40 +244,10 @@ impl Replica {
     pub(super) fn check_quorum(&mut self) {
         let Some(node) = self.phase.node() else { return };
         self.quorum.tick(node, &self.identity, &shard_view!(self));
-        if self.quorum.is_lost() && bootstrap::is_own_command(node, &self.view()) {
-            self.obey_restore("its own setting raft.restore");
-        }
-        let Some(node) = self.phase.node() else { return };
         if self.identity.tick(node, &shard_view!(self)) {
             self.log(Severity::Warning, notices::abandoned(node.lineage().id));
             self.leave_lineage();
             self.announce_standing();
-        }
-    }
-
-    /// `from` was started with a `raft.restore` that names this process.
-    pub(super) fn on_restore(&mut self, from: ProcessId, lineage: u64) {
-        if self.lineage_id() == Some(lineage) {
-            self.obey_restore(&format!("the setting raft.restore of {from}"));
-        }
-    }
-
-    fn obey_restore(&mut self, source: &str) {
-        if self.survivor().is_ok_and(|survivor| survivor.should_wait()) {
-            return;
-        }
-        match self.restore_alone() {
-            Ok(()) => {
-                let text = format!(
-                    "forced a new cluster because of {source}; remove the setting once the other \
-                     processes have joined"
-                );
-                self.log(Severity::Warning, text);
-            }
-            Err(why) => {
-                let text = format!("cannot force a new cluster despite {source}: {why}");
-                self.remind("restore refused", "", Severity::Warning, text);
-            }
         }
     }
 

@@ -12,7 +12,7 @@ use crate::replica::membership::contacts::Contacts;
 use crate::replica::membership::listing::{self, Listing};
 use crate::replica::membership::peers::Peers;
 use crate::replica::membership::registry::{pending, Decision, LeaderView, Registry};
-use crate::replica::membership::{health, moving, relay, table_choice, Exclusion, Leader};
+use crate::replica::membership::{health, relay, table_choice, unlisted, Exclusion, Leader};
 use crate::replica::message::{PeerMessage, Standing};
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Event, Severity};
@@ -370,16 +370,9 @@ impl Replica {
     }
 
     /// Called on each tick of a member.
-    pub(super) fn explain_moves(&mut self) {
-        let notice = match self.as_leader() {
-            Some((leader, _)) => moving::leader_notice(&leader),
-            None => self
-                .leader_process()
-                .and_then(|leader| moving::follower_notice(leader, &self.view()))
-                .map(|text| (text.clone(), text)),
-        };
-        if let Some((key, text)) = notice {
-            self.remind("moves", &key, Severity::Info, text);
+    pub(super) fn explain_removal(&mut self) {
+        if let Some((key, text)) = self.as_leader().and_then(|(it, _)| unlisted::notice(&it)) {
+            self.remind("removal", &key, Severity::Info, text);
         }
     }
 

@@ -216,7 +216,7 @@ impl Replica {
         recovered: Option<Recovered>,
     ) -> Result<Self, NotResumed> {
         let now = config.now;
-        let all = processes(&config.voters, &config.learners, config.former.as_ref());
+        let all = processes(&config.voters, &config.learners);
         let is_alone = all.len() == 1;
         let observed = config.cluster.as_ref();
         let mut replica = Self {

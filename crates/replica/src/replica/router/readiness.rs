@@ -145,7 +145,6 @@ impl Replica {
         tolerated > 0 && sources.is_some_and(|sources| sources <= tolerated)
     }
 
-    /// A leader of an earlier release reports only whether it has a database.
     pub(super) fn leader_accepts_logs(&self) -> bool {
         if self.leads() {
             return self.host.is_announced()

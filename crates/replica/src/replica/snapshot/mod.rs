@@ -9,7 +9,7 @@
 //! - `catalog.rs`: the stored snapshot and its verification. `expected_size.rs` estimates the next
 //! - `sources.rs`: what the peers have advertised
 //! - `scheduler.rs`, `saver.rs`: which replica saves, and the save itself
-//! - `transfer/`: sending and fetching, including with peers of an earlier release
+//! - `transfer/`: sending and fetching
 //! - `relay.rs`: the leader fetches for a peer that cannot reach the source
 //! - `pacing.rs`: how fast a routine snapshot is saved and sent, and which peer fetches first
 //! - `recovery.rs`: which snapshots may replace the database

@@ -18,8 +18,7 @@
 //! - a snapshot is damaged, or a disk would be nearly full at the next checkpoint;
 //! - the next checkpoint comes first, or a replica knows no leader;
 //! - a discarded scan or a failed save is being repeated;
-//! - the saving replica lags, or has no data directory;
-//! - a connected replica does not offer level 11, and so cannot say what it waits for.
+//! - the saving replica lags, or has no data directory.
 
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::config::Limits;

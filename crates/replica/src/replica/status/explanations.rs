@@ -74,7 +74,6 @@ pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
         }
         WaitsFor::MajorityToForm
         | WaitsFor::AllVoters
-        | WaitsFor::Survivor
         | WaitsFor::Admission
         | WaitsFor::Restart => Some(form_wait_ms),
         // Its members' disks are being written to.
@@ -207,7 +206,7 @@ fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
     let here = format!(
         "{} of {} voter processes are connected",
         unformed.len(),
-        view.shard.config.founders().len()
+        view.shard.config.voters.len()
     );
     let missing = notices::missing_voters(&view.shard);
     let also_missing = missing.as_ref().map(|it| format!(". All voters are needed: {it}"));
@@ -227,12 +226,6 @@ fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
              has no leader, its log messages say which processes to start",
             list(bootstrap.members_met())
         ),
-        Obstacle::Survivor(survivor) => {
-            format!(
-                "waiting to bootstrap: {here}; raft.restore names {survivor} as the \
-                 survivor; start it, or remove the setting and restart"
-            )
-        }
         Obstacle::Init => format!(
             "waiting to be admitted: no member of the shard has been found ({here} and empty). If \
              the shard exists, {remedy}. To create a new, empty shard, run {init}{also_missing}"
@@ -271,7 +264,7 @@ fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
 }
 
 fn explain_blank(view: &View, node: &Node) -> String {
-    let voters = &view.shard.config.founders();
+    let voters = &view.shard.config.voters;
     let lineage = node.lineage().id;
     let is_member = |process: ProcessId| {
         view.shard.peers.get(process).is_some_and(|peer| peer.member_in(lineage).is_some())
@@ -285,11 +278,6 @@ fn explain_blank(view: &View, node: &Node) -> String {
         |process: ProcessId| view.shard.peers.get(process).is_some_and(|peer| peer.run.is_none());
     let away = list(voters.iter().copied().filter(|&process| is_away(process)));
     let what = match away.as_str() {
-        "" if view.shard.config.former.is_some() => {
-            "; if their files differ, start them all with the same one, without data and without \
-             raft.moved_from"
-                .to_owned()
-        }
         "" => String::new(),
         away => format!(
             "; start {away}, or check the addresses; if they are lost, run \
@@ -362,14 +350,10 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
                      log messages"
                 );
             }
-            // A survivor without a data directory would lose the only copy in a restart.
             format!(
-                "{whom}; only if they are lost for good, continue from this process: run \
-                 mako-raft force-new-cluster, or keep it running and start another voter with \
-                 MAKO_RAFT_RESTORE='{}:{:016x}'. If they still run, that would split the \
-                 shard",
-                view.shard.config.me.name(),
-                node.lineage().id
+                "{whom}; only if they are lost for good, continue from this process: keep it \
+                 running, and run mako-raft force-new-cluster. If they still run, that would split \
+                 the shard"
             )
         }
         WaitsFor::Election => {

@@ -30,7 +30,6 @@ pub fn waits_for(view: &View) -> WaitsFor {
             | Obstacle::Table
             | Obstacle::Stranger
             | Obstacle::OtherShard(_) => WaitsFor::Admission,
-            Obstacle::Survivor(_) => WaitsFor::Survivor,
             Obstacle::Voters | Obstacle::Unanswered(_) => WaitsFor::AllVoters,
         },
         Phase::Member(node) => member_waits_for(node, view),

@@ -674,11 +674,9 @@ fn meta_and_log(
     if let Some(meta) = &meta {
         meta.check(options, &directory.path)?;
         if meta.fingerprint != expected.fingerprint {
-            let has_files = options.moved_from.is_some_and(|order| order.shard_fingerprint.is_some());
-            let when = if has_files { " once all processes run with the new files" } else { "" };
             log::warn!(
                 "durable log: {}: the address fingerprint has changed from {:016x} to {:016x} because of raft.moved_from; \
-                 remove that setting{when}",
+                 remove that setting",
                 directory.path.display(),
                 meta.fingerprint,
                 expected.fingerprint

@@ -5,8 +5,7 @@
 //! - A *light* checkpoint is an ordinary record that leaves its tail in place. It needs neither a new
 //!   segment nor a sync, because nothing depends on it until segments are removed. It states the last
 //!   index of the log, so recovery can tell whether the remaining segments hold the whole tail.
-//! - Below level 11, a checkpoint starts a segment, repeats its tail and is synced at once, because
-//!   earlier releases remove every segment before it.
+//! - In formats 3 to 6, a checkpoint starts a segment and repeats its tail. Those are only read.
 
 use super::index::LogIndex;
 use super::record::Position;

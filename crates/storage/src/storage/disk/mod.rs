@@ -98,15 +98,6 @@ pub enum Prepare {
     OnDemand,
 }
 
-/// Whose directory is this shard's too, from before its hosts, ports or processes changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MovedFrom {
-    /// What [`DiskOptions::addressed_fingerprint`] was.
-    pub addressed_fingerprint: u64,
-    /// What [`DiskOptions::shard_fingerprint`] was, where the former files say that processes came or went. `None`: it stays.
-    pub shard_fingerprint: Option<u64>,
-}
-
 /// How a log directory is opened.
 #[derive(Clone, Debug)]
 pub struct DiskOptions {
@@ -127,7 +118,7 @@ pub struct DiskOptions {
     /// refused as well.
     pub addressed_fingerprint: u64,
     /// The operator's order: a directory with this one in place of `addressed_fingerprint` is taken, and has that from then on.
-    pub moved_from: Option<MovedFrom>,
+    pub moved_from: Option<u64>,
     /// This process.
     pub process: ProcessId,
     /// The group.

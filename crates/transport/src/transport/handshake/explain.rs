@@ -3,8 +3,8 @@
 use super::failure::{AuthenticationError, Failure};
 use super::greeting::{Greeting, Identity, Refusal, Refused, PROTOCOL_VERSION};
 use super::policy::Policy;
-use super::rules::{compare_files, unsupported_level};
-use crate::ids::{Files, Level, Levels, ProcessId};
+use super::rules::unsupported_level;
+use crate::ids::{Level, Levels, ProcessId};
 
 const OTHER_PROTOCOL: &str = "it does not use the mako-raft protocol";
 const TLS_REQUIRED: &str = "it does not use TLS, which is required here";
@@ -106,16 +106,7 @@ pub fn explain_refusing(
         Refusal::Fingerprint => fingerprints(ours, theirs),
         Refusal::Name => missing_name(ours),
         Refusal::UnknownProcess => {
-            let remedy = match compare_files(theirs, ours) {
-                Some(Files::Later) => {
-                    ": it has newer configuration files; restart this process with those"
-                }
-                _ => "",
-            };
-            format!(
-                "it identifies itself as {}, which this topology does not have{remedy}",
-                theirs.sender
-            )
+            format!("it identifies itself as {}, which this topology does not have", theirs.sender)
         }
         Refusal::WrongReceiver => format!(
             "{} was looking for {} here, but this is {}: two addresses are mixed up",
@@ -154,11 +145,6 @@ pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> St
         Refusal::Version => explain_versions(ours, theirs),
         Refusal::Fingerprint => fingerprints(ours, theirs),
         Refusal::Name => missing_name(ours),
-        Refusal::UnknownProcess if ours.former == Some(theirs.fingerprint) => format!(
-            "it still has the former files, which have no {}: restart it with the new ones; a new \
-             process starts when all others have them",
-            ours.me
-        ),
         Refusal::UnknownProcess => format!(
             "its topology has no {}, so this process was removed, or was added again under a new id; \
              start it with the output of mako-raft member list --yaml if that lists its name",
@@ -194,8 +180,7 @@ fn fingerprints(ours: Identity, theirs: &Greeting) -> String {
     format!(
         "our topology has fingerprint {:016x}, theirs has {:016x}: the two processes were \
          started with different configuration files, or belong to different shards. Give both the \
-         same files, with the members in the same order; if this shard's files have changed, name \
-         the former ones in raft.moved_from. \
+         same files, with the members in the same order. \
          After mako-raft member, start a new process with the output of mako-raft member list \
          --yaml",
         ours.fingerprint,

@@ -129,8 +129,6 @@ pub struct Identity {
     pub run: RunId,
     /// The fingerprint of its topology and groups.
     pub fingerprint: u64,
-    /// The fingerprint of the former configuration files, while other processes may still use them.
-    pub former: Option<u64>,
     /// The levels that it supports.
     pub levels: Levels,
     /// The level that peers must support.
@@ -154,8 +152,8 @@ pub struct Greeting {
     pub fingerprint: u64,
     /// The sender's incarnation.
     pub run: RunId,
-    /// With [`Refusal::Claimed`], the connected incarnation. In a hello that has the former
-    /// fingerprint in `fingerprint`, the current one. Otherwise 0.
+    /// With [`Refusal::Claimed`], the connected incarnation. With `raft.moved_from`, release
+    /// 0.7.0 puts its current fingerprint here, and the former one into `fingerprint`. Otherwise 0.
     pub holder: u64,
     /// The levels that the sender supports. Releases without levels send 0 to 0.
     pub levels: Levels,
@@ -166,16 +164,16 @@ pub struct Greeting {
 }
 
 impl Greeting {
-    /// `identity`'s hello to `receiver`.
+    /// `identity`'s hello to `receiver`, or the answer that accepts one.
     pub fn hello(identity: Identity, receiver: ProcessId) -> Self {
         Self {
             version: PROTOCOL_VERSION.saturating_add(identity.required.0),
             refusal: None,
             sender: identity.me,
             receiver,
-            fingerprint: identity.former.unwrap_or(identity.fingerprint),
+            fingerprint: identity.fingerprint,
             run: identity.run,
-            holder: identity.former.map_or(0, |_| identity.fingerprint),
+            holder: 0,
             levels: identity.levels,
             role: Role::Single,
             claims: identity.claims,
@@ -184,22 +182,13 @@ impl Greeting {
 
     /// The hello and the answer of a bulk connection for the link with this token.
     pub fn join(identity: Identity, receiver: ProcessId, role: Role, token: u64) -> Self {
-        Self { role, fingerprint: token, holder: 0, ..Self::hello(identity, receiver) }
+        Self { role, fingerprint: token, ..Self::hello(identity, receiver) }
     }
 
     /// The hello and the answer on a connection between two shards, which compare nothing here.
     pub fn between_shards(identity: Identity) -> Self {
-        let (me, fingerprint, former, required) = (OTHER_SHARD, 0, None, Level(0));
-        Self::hello(Identity { me, fingerprint, former, required, ..identity }, OTHER_SHARD)
-    }
-
-    /// The answer that accepts a hello. It has the fingerprint that the other side knows.
-    pub fn answer(identity: Identity, hello: &Greeting) -> Self {
-        let answer = Self::hello(identity, hello.sender);
-        if hello.fingerprint == identity.fingerprint {
-            return Self { fingerprint: identity.fingerprint, ..answer };
-        }
-        answer
+        let (me, fingerprint, required) = (OTHER_SHARD, 0, Level(0));
+        Self::hello(Identity { me, fingerprint, required, ..identity }, OTHER_SHARD)
     }
 
     /// The fingerprint of the files with which the sender was started.
@@ -214,13 +203,7 @@ impl Greeting {
     /// `identity`'s refusal of what `receiver` said.
     pub fn refusal(identity: Identity, receiver: ProcessId, refused: Refused) -> Self {
         let holder = refused.holder.map_or(0, |run| run.0);
-        let fingerprint = identity.fingerprint;
-        Self {
-            refusal: Some(refused.reason),
-            fingerprint,
-            holder,
-            ..Self::hello(identity, receiver)
-        }
+        Self { refusal: Some(refused.reason), holder, ..Self::hello(identity, receiver) }
     }
 
     /// A refusal for a sender that has not proved who it is. It reveals nothing about the shard.
@@ -230,7 +213,6 @@ impl Greeting {
             me: nobody,
             run: RunId(0),
             fingerprint: 0,
-            former: None,
             levels,
             required: Level(0),
             claims: Claims::default(),

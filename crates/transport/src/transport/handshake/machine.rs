@@ -20,7 +20,7 @@ use super::greeting::{
 };
 use super::name_tag::NameTag;
 use super::policy::{Dial, Environment, Purpose, TlsMode, BULK_TIMEOUT_MS};
-use super::rules::{compare_files, judge, may_mix};
+use super::rules::{has_same_files, judge, may_mix};
 use crate::ids::{ProcessId, Time};
 use crate::tls;
 
@@ -336,7 +336,7 @@ impl Machine {
             refusal
         } else if let Some(inquiry) = self.inquiry(&hello, env).filter(|_| hello.receiver == ANYONE)
         {
-            Action::Establish(Some(Greeting::answer(identity, &hello)), inquiry)
+            Action::Establish(Some(Greeting::hello(identity, hello.sender)), inquiry)
         } else {
             self.establish_link(hello, env)
         }
@@ -375,9 +375,9 @@ impl Machine {
 
     /// An inquiry needs the same files or the same name. [`Self::check_names`] comes first.
     fn inquiry(&self, theirs: &Greeting, env: &impl Environment) -> Option<Established> {
-        match compare_files(theirs, env.policy().identity) {
-            Some(_) => Some(Established::Inquiry(theirs.sender)),
-            None => self.their_name.map(|_| Established::Inquiry(ANYONE)),
+        match has_same_files(theirs, env.policy().identity) {
+            true => Some(Established::Inquiry(theirs.sender)),
+            false => self.their_name.map(|_| Established::Inquiry(ANYONE)),
         }
     }
 
@@ -395,7 +395,8 @@ impl Machine {
         if holder.is_some() {
             return self.refuse(Refused { reason: Refusal::Claimed, holder }, Some(theirs), env);
         }
-        let answer = Greeting { role: Role::Control, ..Greeting::answer(policy.identity, &theirs) };
+        let answer =
+            Greeting { role: Role::Control, ..Greeting::hello(policy.identity, theirs.sender) };
         Action::Establish(dialled.is_none().then_some(answer), Established::Link(theirs))
     }
 
@@ -470,7 +471,7 @@ fn announces_name(hello: &Greeting) -> bool {
 /// The process that a hello claims to come from. Other files may use its id for another process,
 /// and such a sender gets no link.
 fn sender_of(hello: &Greeting, ours: Identity) -> ProcessId {
-    let has_other_files = announces_name(hello) && compare_files(hello, ours).is_none();
+    let has_other_files = announces_name(hello) && !has_same_files(hello, ours);
     if has_other_files {
         ANYONE
     } else {

@@ -39,7 +39,7 @@ pub use name_tag::NameTag;
 pub(super) use pending::Handshakes;
 pub use policy::{Dial, Environment, LinkState, Policy, Purpose, TlsMode};
 pub(super) use report::FailedHandshake;
-pub use rules::{compare_files, judge, may_mix, presence_after_refusal, stranger};
+pub use rules::{has_same_files, judge, may_mix, presence_after_refusal, stranger};
 
 #[cfg(test)]
 mod tests;

@@ -35,11 +35,10 @@ impl Policy {
     /// Without TLS or a name.
     pub fn new(config: &TransportConfig) -> Self {
         let TransportConfig { me, run, fingerprint, levels, ref limits, .. } = *config;
-        let former = config.former.as_ref().map(|former| former.fingerprint);
         let claims = Claims { is_current: true, ..Claims::default() };
         let required = Level::CURRENT;
         Self {
-            identity: Identity { me, run, fingerprint, former, levels, required, claims },
+            identity: Identity { me, run, fingerprint, levels, required, claims },
             name: None,
             tls: TlsMode::Off,
             is_local_only: config.is_local_only,

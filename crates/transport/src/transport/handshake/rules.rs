@@ -2,23 +2,12 @@
 
 use super::failure::Failure;
 use super::greeting::{Claims, Greeting, Identity, Refusal, Refused, ANYONE, PROTOCOL_VERSION};
-use crate::ids::{Files, Level, ProcessId};
+use crate::ids::{Level, ProcessId};
 use crate::types::introduction::Presence;
 
-/// How the sender's configuration files relate to ours, or `None` if it belongs to another shard.
-/// Equal former files are not enough, because each side may have replaced the same process
-/// differently.
-pub fn compare_files(hello: &Greeting, ours: Identity) -> Option<Files> {
-    let theirs = hello.files();
-    if theirs == ours.fingerprint {
-        Some(Files::Same)
-    } else if Some(theirs) == ours.former {
-        Some(Files::Former)
-    } else if hello.refusal.is_none() && hello.fingerprint == ours.fingerprint {
-        Some(Files::Later)
-    } else {
-        None
-    }
+/// Whether the sender was started with the same configuration files.
+pub fn has_same_files(hello: &Greeting, ours: Identity) -> bool {
+    hello.files() == ours.fingerprint
 }
 
 /// A shard gains its name one process at a time, so a process without the name is accepted if it may
@@ -30,7 +19,7 @@ pub fn may_mix(ours: Claims, theirs: Claims) -> bool {
 
 /// What the refusal of an inquiry says about the process that has sent it.
 pub fn presence_after_refusal(refusal: &Greeting, ours: Identity) -> Presence {
-    let is_same_shard = compare_files(refusal, ours).is_some();
+    let is_same_shard = has_same_files(refusal, ours);
     match (refusal.refusal, refusal.claims.has_lineage) {
         (Some(Refusal::Fingerprint | Refusal::Name), Some(true)) => Presence::OtherShard,
         (Some(Refusal::Name), _) => Presence::Absent,
@@ -45,9 +34,7 @@ pub fn presence_after_refusal(refusal: &Greeting, ours: Identity) -> Presence {
 pub fn stranger(failure: &Failure, ours: Identity) -> Option<ProcessId> {
     let Failure::Refused(refused, Some(hello)) = failure else { return None };
     match refused.reason {
-        Refusal::UnknownProcess => {
-            (compare_files(hello, ours) == Some(Files::Same)).then_some(hello.sender)
-        }
+        Refusal::UnknownProcess => has_same_files(hello, ours).then_some(hello.sender),
         Refusal::Fingerprint | Refusal::Name => {
             (hello.claims.has_lineage != Some(false)).then_some(ANYONE)
         }
@@ -65,7 +52,7 @@ pub fn judge(
 ) -> Result<(), Refused> {
     let reason = if hello.version < PROTOCOL_VERSION {
         Refusal::Version
-    } else if compare_files(hello, ours).is_none() {
+    } else if !has_same_files(hello, ours) {
         Refusal::Fingerprint
     } else if !known {
         Refusal::UnknownProcess

@@ -1,14 +1,13 @@
 //! The format and the rules. `fuzz/src/handshake_machine.rs` checks the state machine.
 
 use super::*;
-use crate::ids::{Files, Level, Levels, ProcessId, RunId};
+use crate::ids::{Level, Levels, ProcessId, RunId};
 
 fn identity(me: u16) -> Identity {
     Identity {
         me: ProcessId(me),
         run: RunId(0x77),
         fingerprint: 0xabcd,
-        former: None,
         levels: Levels::OURS,
         required: Level::CURRENT,
         claims: Claims { is_current: true, ..Claims::default() },
@@ -118,62 +117,15 @@ fn a_release_before_0_7_0_is_refused_with_the_step_that_it_needs() {
 }
 
 #[test]
-fn processes_with_the_former_and_with_the_new_files_are_one_shard() {
-    let with = |me: u16, fingerprint: u64, former: Option<u64>| Identity {
+fn a_forgotten_moved_from_on_a_replica_of_0_7_0_does_not_keep_it_out() {
+    let ours = identity(1);
+    let hello = |fingerprint, holder| Greeting {
         fingerprint,
-        former,
-        ..identity(me)
+        holder,
+        ..Greeting::hello(identity(2), ours.me)
     };
-    let (old, new, last) = (with(1, 0xa, None), with(1, 0xb, Some(0xa)), with(1, 0xb, None));
-    let other_new = with(1, 0xc, Some(0xa));
-    let cases = [
-        (old, new, Some((Files::Later, Files::Former))),
-        (new, new, Some((Files::Same, Files::Same))),
-        (new, last, Some((Files::Same, Files::Same))),
-        (old, last, None),
-        (new, other_new, None),
-        (last, other_new, None),
-    ];
-    for (one, other, expected) in cases {
-        for (answers, dials, expected) in
-            [(one, other, expected), (other, one, expected.map(|(a, b)| (b, a)))]
-        {
-            let dials = Identity { me: ProcessId(2), ..dials };
-            let hello = Greeting::hello(dials, answers.me);
-            assert_eq!(
-                judge(&hello, answers, None, true).is_ok(),
-                expected.is_some(),
-                "{answers:?} {dials:?}"
-            );
-            let answer = Greeting::answer(answers, &hello);
-            let files = compare_files(&hello, answers).zip(compare_files(&answer, dials));
-            assert_eq!(files, expected, "{answers:?} {dials:?}");
-            let is_plain = answers.former.is_none() || dials.former.is_none();
-            if expected.is_some() && is_plain && answers.fingerprint != dials.fingerprint {
-                assert_eq!(
-                    hello.fingerprint, answer.fingerprint,
-                    "what an earlier version compares"
-                );
-            }
-        }
-    }
-}
-
-#[test]
-fn a_new_process_that_comes_too_early_is_told_who_has_the_former_files() {
-    let (old, new) =
-        (identity(1), Identity { fingerprint: 0xb, former: Some(0xabcd), ..identity(3) });
-    let hello = Greeting::hello(new, old.me);
-    let refused = judge(&hello, old, None, false).unwrap_err();
-    let here = explain_refusing(refused, old, Some(&hello), 300);
-    assert!(here.contains("restart this process with those"), "{here}");
-    let there = explain_refused(refused.reason, new, &Greeting::refusal(old, new.me, refused));
-    assert!(
-        there.contains(
-            "restart it with the new ones; a new process starts when all others have them"
-        ),
-        "{there}"
-    );
+    assert!(judge(&hello(0xa, ours.fingerprint), ours, None, true).is_ok());
+    assert!(judge(&hello(ours.fingerprint, 0xb), ours, None, true).is_err());
 }
 
 #[test]

@@ -18,7 +18,6 @@ pub(super) fn hello(sender: u16, receiver: u16) -> Greeting {
         me: ProcessId(sender),
         run: RunId(0x5eed),
         fingerprint: FINGERPRINT,
-        former: None,
         levels: Levels::OURS,
         required: crate::ids::Level::CURRENT,
         claims: crate::transport::handshake::Claims { is_current: true, ..Default::default() },

@@ -69,7 +69,6 @@ fn a_release_before_0_7_0_is_refused_whoever_dials() {
             me: ProcessId(me),
             run: RunId(0x01d),
             fingerprint: FINGERPRINT,
-            former: None,
             levels: HELD_BACK,
             required: Level(0),
             claims: Default::default(),

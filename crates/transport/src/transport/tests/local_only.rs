@@ -30,9 +30,4 @@ fn it_never_listens_on_another_address() {
     }
     let everywhere = TransportConfig { listen_on: vec![("*".into(), 0)], ..config(&shard, 0) };
     assert!(matches!(bind(everywhere), Err(TransportError::NotLoopback(_))));
-
-    let listen = Some(("0.0.0.0".into(), 0));
-    let former = Some(FormerFiles { fingerprint: 1, listen, peers: Vec::new() });
-    let moved = bind(TransportConfig { former, ..config(&shard, 0) }).unwrap();
-    assert!(moved.addresses().iter().all(|address| address.ip().is_loopback()));
 }

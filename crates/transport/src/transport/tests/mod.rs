@@ -14,7 +14,6 @@ mod inquiries;
 mod levels;
 mod local_only;
 mod lost;
-mod moving;
 mod published;
 mod sending;
 mod striping;
@@ -70,7 +69,6 @@ impl Shard {
             me: ProcessId(me),
             run: RunId(1_000 + u64::from(me)),
             fingerprint: FINGERPRINT,
-            former: None,
             levels: Levels::OURS,
             listen: self.address(me),
             listen_on: Vec::new(),
@@ -177,7 +175,6 @@ impl Node {
                     assert!(std::mem::replace(&mut up[peer.0 as usize], false), "down without up")
                 }
                 TransportEvent::Frame { from, .. } => assert!(up[from.0 as usize], "frame while down"),
-                TransportEvent::OtherFiles { peer, .. } => assert!(up[peer.0 as usize], "of nobody"),
                 TransportEvent::Stalled { peer } => assert!(!up[peer.0 as usize], "stalled while up"),
                 TransportEvent::Gone { peer } => assert!(!up[peer.0 as usize], "gone while up"),
                 TransportEvent::Notice(..) | TransportEvent::ClusterReport { .. } | TransportEvent::ClusterHeartbeat { .. } => {}

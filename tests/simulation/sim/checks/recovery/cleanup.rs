@@ -52,7 +52,7 @@ pub fn run(world: &mut World) -> Checked {
         if world.process(id).is_none() {
             world.wipe(id);
             let machine = &mut world.machines[id];
-            (machine.file, machine.former, machine.restore) = (Some(table.clone()), None, None);
+            machine.file = Some(table.clone());
             world.start(id);
         }
     }

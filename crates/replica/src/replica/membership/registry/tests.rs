@@ -33,7 +33,6 @@ fn shard(processes: u16) -> (Registry, LeaderView) {
         is_successor: false,
         needs_follower: false,
         inherited: LogIndex(0),
-        has_mixed_files: false,
         members: (0..processes).map(healthy).collect(),
     };
     (registry, view)

@@ -8,7 +8,7 @@ use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::sources::Sources;
 use crate::replica::snapshot::transfer::entry_fetcher::EntryFetcher;
 use crate::replica::snapshot::transfer::receiver::Receiver;
-use crate::replica::snapshot::transfer::sender::{Sender, LEVEL_2_WINDOW_BYTES};
+use crate::replica::snapshot::transfer::sender::{Sender, FIRST_WINDOW_BYTES};
 use crate::types::snapshot::StoreTask::{self, Commit};
 use crate::types::snapshot::{Advert, Manifest, Part, SnapshotMessage, SnapshotTask};
 
@@ -119,7 +119,7 @@ fn a_pin_expires_although_its_peer_keeps_reconnecting() {
 
 #[test]
 fn the_sender_starts_at_the_offset_and_obeys_the_window_and_the_rate() {
-    for (bytes_per_s, allowed) in [(1 << 40, LEVEL_2_WINDOW_BYTES), (10_000, 1_000)] {
+    for (bytes_per_s, allowed) in [(1 << 40, FIRST_WINDOW_BYTES), (10_000, 1_000)] {
         let (mut sender, mut out) = (Sender::new(bytes_per_s), Actions::default());
         let offsets = BTreeMap::from([(PART, 77)]);
         sender.start((FIRST, 1), &snapshot(1 << 30), &offsets, &at(1_000), &mut out);

@@ -11,9 +11,9 @@ use crate::types::snapshot::{Activity, DraftProgress, Job, Progress, StoreTask};
 use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::context::{Actions, View};
 
-/// The window that a receiver of level 2 allows. Any other transfer starts with it too.
-pub const LEVEL_2_WINDOW_BYTES: u64 = 4 << 20;
-/// The credit of any other receiver: it holds this much while its disk writes. That is enough for
+/// The window with which a transfer starts.
+pub const FIRST_WINDOW_BYTES: u64 = 4 << 20;
+/// The credit of a receiver: it holds this much while its disk writes. That is enough for
 /// the default `raft.state_bytes_per_s` over a round trip of 150 ms.
 pub const WINDOW_BYTES_MAX: u64 = 40 << 20;
 const PART_WINDOW_BYTES_MIN: u64 = 16 << 10;
@@ -47,8 +47,7 @@ struct Upload {
     job: Job,
     /// The parts that have not been sent completely.
     flows: BTreeMap<PartitionId, Flow>,
-    /// The limit for unacknowledged bytes. Each unfinished part has its own share, because a
-    /// receiver of level 2 passes the parts to host callbacks that may wait for each other.
+    /// The limit for unacknowledged bytes. Each unfinished part has its own share.
     window: u64,
     index: LogIndex,
     total_bytes: u64,
@@ -98,7 +97,7 @@ impl Sender {
         let (job, flows, total_bytes) = (out.new_job(), flows.collect(), stored.manifest.bytes());
         out.store(StoreTask::Open(job, stored.id));
         out.info(format!("sending the snapshot at entry {} to {to}", stored.id.index));
-        let (window, since) = (LEVEL_2_WINDOW_BYTES, view.now);
+        let (window, since) = (FIRST_WINDOW_BYTES, view.now);
         let upload = Upload {
             number,
             job,

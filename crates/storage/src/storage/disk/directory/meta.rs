@@ -100,16 +100,14 @@ impl Meta {
     }
 
     /// Refuses a directory of another shard or process. One with other addresses is taken where the operator's order says
-    /// that it is the one that moved, and one with other processes where the order has the former files.
+    /// that it is the one that moved.
     pub fn check_owner(&self, options: &DiskOptions, directory: &Path) -> Result<(), DiskError> {
-        let order = options.moved_from.filter(|order| order.addressed_fingerprint == self.fingerprint);
-        let former = order.and_then(|order| order.shard_fingerprint);
         let expected = options.shard_fingerprint;
-        if let Some(found) = self.shard.filter(|&found| found != expected && Some(found) != former) {
+        if let Some(found) = self.shard.filter(|&found| found != expected) {
             return Err(DiskError::Shard { path: directory.join(NAME), found, expected });
         }
         let (found, expected) = (self.fingerprint, options.addressed_fingerprint);
-        if found != expected && order.is_none() {
+        if found != expected && options.moved_from != Some(found) {
             let (path, names_are_known) = (directory.join(NAME), self.shard.is_some());
             return Err(DiskError::Moved { path, names_are_known, found, expected });
         }

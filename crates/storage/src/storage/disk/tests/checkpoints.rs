@@ -127,41 +127,6 @@ fn a_log_that_was_cut_goes_on_and_comes_back_from_its_checkpoint_with_the_last_d
     assert_eq!((recovered.start, recovered.last_index), (Some(sample(30, 1)), 60));
 }
 
-#[test]
-fn whatever_is_left_of_the_segments_before_a_cut_the_log_is_whole_behind_it() {
-    let files = SimulatedFiles::new();
-    let (_, mut log) = open(&files).unwrap();
-    log.append(&[first_write()]).unwrap();
-    log.append(&entries(1, 34)).unwrap();
-    log.append(&[checkpoint(30)]).unwrap();
-    keep(&log, 30).unwrap();
-    let before = files.copy();
-    let old = segments(&before).split_off(0);
-    let old = &old[..old.len() - 1];
-    assert!(old.len() > 3);
-    log.append(&[cut(30)]).unwrap();
-    assert_eq!(segments(&files).len(), 1);
-    for present in 0..1 << old.len() {
-        let found = files.copy();
-        for (_, path) in old.iter().enumerate().filter(|(nth, _)| present & 1 << nth != 0) {
-            found.replace_contents(path, before.contents(path).unwrap());
-        }
-        let (recovered, log) = open(&found).unwrap();
-        let recovered = recovered.unwrap();
-        let is_whole = present + 1 == 1 << old.len();
-        assert_eq!(recovered.start.is_none(), is_whole, "{present:b}");
-        assert_eq!((recovered.last_index, recovered.state), (34, Some(state(30))));
-        let first = if is_whole { 1 } else { 31 };
-        assert!(log
-            .reader()
-            .read(first, 35, u64::MAX)
-            .unwrap()
-            .iter()
-            .map(|e| e.index)
-            .eq(first..=34));
-    }
-}
-
 /// The first database was to come from a process that was further than the one that saved in its place.
 #[test]
 fn a_checkpoint_whose_database_came_to_nothing_gives_way_to_an_earlier_one() {
@@ -330,8 +295,6 @@ fn a_checkpoint_that_would_change_the_log_is_refused_before_it_is_written() {
         write
     };
     let cases = [
-        ("expected 11..15", changed(|write| drop(write.entries.pop()))),
-        ("expected 11..15", changed(|write| write.entries[0].index = 12)),
         ("without a hard state", changed(|write| write.hard_state = None)),
         ("commit index 9", changed(|write| write.hard_state.as_mut().unwrap().commit = 9)),
     ];
@@ -403,20 +366,22 @@ fn a_compacted_log_opens_without_its_state_file_but_not_without_a_segment() {
 #[test]
 fn compaction_without_a_snapshot_creates_the_state_file_before_it_removes_a_segment() {
     let mut compacted = 0;
-    for seed in 0..120 {
+    for seed in 0..240 {
         let files = SimulatedFiles::new();
         let (_, mut log) = open(&files).unwrap();
         log.append(&[first_write()]).unwrap();
         log.append(&entries(1, 34)).unwrap();
         log.append(&[checkpoint(30)]).unwrap();
         files.stop_at(seed / 10 + 1);
-        log.append(&[cut(30)]).unwrap();
+        let first = segments(&files).remove(0);
+        _ = log.append(&[cut(30)]);
         files.crash(seed);
+        let is_removed = files.contents(&first).is_none();
         let has_state_file = files.contents(&Path::new(DIRECTORY).join("STATE")).is_some();
         let recovered = open(&files).unwrap().0.unwrap();
         assert_eq!((recovered.state, recovered.last_index), (None, 34));
-        assert!(has_state_file || recovered.start.is_none(), "seed {seed}");
-        compacted += u32::from(recovered.start.is_some());
+        assert!(has_state_file || !is_removed, "seed {seed}");
+        compacted += u32::from(is_removed);
     }
     assert!(compacted > 10, "{compacted}");
 }

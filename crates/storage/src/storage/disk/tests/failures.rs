@@ -10,7 +10,7 @@ use crate::types::durable::Write;
 use crate::storage::disk::directory::Directory;
 use crate::storage::disk::directory::meta::Meta;
 use crate::storage::disk::simulated::SimulatedFiles;
-use crate::storage::disk::{check_layout, group_directory, logged_groups, DiskError, DiskLog, DiskOptions, Durability, MovedFrom, Prepare, RealFiles};
+use crate::storage::disk::{check_layout, group_directory, logged_groups, DiskError, DiskLog, DiskOptions, Durability, Prepare, RealFiles};
 
 fn one(index: u64) -> Write {
     entries_write(index + 1, vec![entry(index, 1, vec![index as u8; 200])])
@@ -289,10 +289,9 @@ fn a_directory_with_other_addresses_is_refused_and_follows_its_shard_on_the_oper
     let (_, mut log) = open(&files).unwrap();
     log.append(&[first_write(), one(1)]).unwrap();
     log.close().unwrap();
-    let order = |addressed_fingerprint| MovedFrom { addressed_fingerprint, shard_fingerprint: None };
     let moved = |moved_from: Option<u64>| DiskOptions {
         addressed_fingerprint: 0xadd2,
-        moved_from: moved_from.map(order),
+        moved_from,
         ..options()
     };
     let refused = |options| open_with(&files, options).map(drop).unwrap_err().to_string();
@@ -314,26 +313,6 @@ fn a_directory_with_other_addresses_is_refused_and_follows_its_shard_on_the_oper
 }
 
 #[test]
-fn a_directory_follows_its_shard_to_files_with_more_or_fewer_processes() {
-    let files = SimulatedFiles::new();
-    open(&files).unwrap().1.close().unwrap();
-    let grown = |addressed_fingerprint, shard_fingerprint| DiskOptions {
-        addressed_fingerprint: 0xadd2,
-        shard_fingerprint: 0xabc,
-        moved_from: Some(MovedFrom { addressed_fingerprint, shard_fingerprint: Some(shard_fingerprint) }),
-        ..options()
-    };
-    for (addresses, names) in [(0xbad, 0xfeed_beef), (0xadd, 0xbad)] {
-        let text = open_with(&files, grown(addresses, names)).map(drop).unwrap_err().to_string();
-        assert!(text.contains("shard fingerprint 00000000feedbeef"), "{text}");
-    }
-    open_with(&files, grown(0xadd, 0xfeed_beef)).unwrap().1.close().unwrap();
-    let directory = Directory::open(&files, Path::new(DIRECTORY)).unwrap();
-    let meta = Meta::read(&directory).unwrap().unwrap();
-    assert_eq!((meta.shard, meta.fingerprint), (Some(0xabc), 0xadd2));
-}
-
-#[test]
 fn a_directory_of_an_earlier_version_that_moved_is_taken_on_the_order_and_has_both_fingerprints_then() {
     let files = SimulatedFiles::new();
     open(&files).unwrap().1.close().unwrap();
@@ -341,10 +320,9 @@ fn a_directory_of_an_earlier_version_that_moved_is_taken_on_the_order_and_has_bo
     let directory = Directory::open(&files, Path::new(DIRECTORY)).unwrap();
     let meta = Meta::read(&directory).unwrap().unwrap();
     Meta { shard: None, ..meta }.write(&directory).unwrap();
-    let order = |addressed_fingerprint| MovedFrom { addressed_fingerprint, shard_fingerprint: None };
     let moved = |moved_from: Option<u64>| DiskOptions {
         addressed_fingerprint: 0xadd2,
-        moved_from: moved_from.map(order),
+        moved_from,
         ..options()
     };
     let text = open_with(&files, moved(None)).map(drop).unwrap_err().to_string();

@@ -182,7 +182,7 @@ fn a_start_and_the_scrubber_find_damage_in_any_record() {
 
 #[test]
 fn a_checkpoint_outside_the_log_or_with_entries_is_refused_before_it_is_written() {
-    let with_entries = Write { entries: checkpoint(31).entries, ..light(31) };
+    let with_entries = Write { entries: entries(32, 32).remove(0).entries, ..light(31) };
     for write in [light(13), light(33), with_entries] {
         let files = compacted();
         let (_, mut log) = open(&files).unwrap();
@@ -223,7 +223,6 @@ struct Run {
     states: Vec<Model>,
     checkpoints: Vec<u64>,
     compacted_to: u64,
-    has_level: bool,
 }
 
 impl Run {
@@ -237,7 +236,6 @@ impl Run {
             states: vec![Model::default()],
             checkpoints: Vec::new(),
             compacted_to: 0,
-            has_level: false,
         }
     }
 
@@ -245,16 +243,15 @@ impl Run {
         let Writer { model, random, .. } = &mut self.writer;
         let after = self.checkpoints.last().copied().unwrap_or(0).max(start_index(model));
         let index = after + 1 + random.below(model.hard_state.commit.checked_sub(after + 1)? + 1);
-        let (entry, tail) =
-            model.entries[(index - start_index(model) - 1) as usize..].split_first()?;
-        self.has_level |= random.below(2) == 0;
-        let level = Level(10 + u16::from(self.has_level));
+        let entry = model.entries.get((index - start_index(model) - 1) as usize)?;
         (entry.term > 0).then(|| {
             self.checkpoints.push(index);
             Write {
-                checkpoint: Some(Box::new(LogStart { level, ..sample(index, entry.term) })),
+                checkpoint: Some(Box::new(LogStart {
+                    level: Level::CURRENT,
+                    ..sample(index, entry.term)
+                })),
                 hard_state: Some(model.hard_state.clone()),
-                entries: if self.has_level { Vec::new() } else { tail.to_vec() },
                 ..Write::default()
             }
         })

@@ -82,47 +82,15 @@ fn a_log_start_keeps_the_membership_of_its_moment_and_the_last_vote() {
 }
 
 #[test]
-fn meta_has_format_1_until_a_log_start_is_about_to_be_written() {
-    let mut seen = [0; 2];
-    for stop in 1..60 {
-        for tear in 0..6 {
-            let files = SimulatedFiles::new();
-            let (_, mut log) = open(&files).unwrap();
-            log.append(&twenty_entries()).unwrap();
-            assert!(meta_says(&files, "format 1"));
-            files.stop_at(stop);
-            let _ = log.append(&[log_start_write(50, 60, 2, vec![])]);
-            files.crash(stop * 100 + tear);
-            let is_announced = meta_says(&files, "format 2");
-            let has_log_start = open(&files).unwrap().0.unwrap().start.is_some();
-            assert!(is_announced || !has_log_start, "stop {stop}, tear {tear}");
-            assert!(meta_says(&files, if has_log_start { "format 2" } else { "format 1" }));
-            seen[usize::from(has_log_start)] += 1;
-        }
-    }
-    assert!(seen.iter().all(|&seen| seen > 20), "{seen:?}");
-}
-
-#[test]
-fn meta_has_the_format_of_a_level_for_good_once_the_log_reaches_it() {
-    use crate::ids::{Level, ProcessId, RunId};
-    use crate::types::{control::Control, payload};
-    let origin = payload::Origin { process: ProcessId(0), run: RunId(1) };
-    let [six, seven, ten, eleven] = [6, 7, 10, 11].map(Level).map(Control::encode_level);
-    for (body, format) in [
-        (&six[..], "format 1"),
-        (&seven, "format 4"),
-        (Control::TAKEOVER, "format 4"),
-        (&ten, "format 6"),
-        (&eleven, "format 7"),
-    ] {
-        let (files, mut writes) = (SimulatedFiles::new(), twenty_entries());
-        writes.last_mut().unwrap().entries[0].data = payload::encode_control(origin, body);
-        open(&files).unwrap().1.append(&writes).unwrap();
-        assert!(meta_says(&files, format));
-        open(&files).unwrap();
-        assert!(meta_says(&files, format), "after a restart");
-    }
+fn meta_gets_the_current_format_before_anything_is_written() {
+    use crate::storage::disk::directory::{meta::Meta, Directory};
+    let files = SimulatedFiles::new();
+    open(&files).unwrap().1.append(&twenty_entries()).unwrap();
+    let directory = Directory::open(&files, std::path::Path::new(DIRECTORY)).unwrap();
+    Meta { format: 1, ..Meta::read(&directory).unwrap().unwrap() }.write(&directory).unwrap();
+    drop(directory);
+    assert_eq!(open(&files).unwrap().0.unwrap().last_index, 20);
+    assert!(meta_says(&files, "format 7"));
 }
 
 #[test]
@@ -144,8 +112,8 @@ fn a_log_start_that_the_system_drops_from_memory_while_it_is_read_brings_the_old
         let files = SimulatedFiles::new();
         let (_, mut log) = open(&files).unwrap();
         log.append(&twenty_entries()).unwrap();
-        // After those of `META` and of the next segment's header.
-        files.fail_sync(3);
+        // After that of the next segment's header.
+        files.fail_sync(2);
         log.append(&[log_start_write(50, 60, 2, vec![])]).unwrap_err();
         files.kill_process();
         files.drop_pages_at_read(nth);

@@ -35,7 +35,6 @@ fn opened<const N: usize>(rounds: [(usize, usize); N]) -> [usize; N] {
         me: ProcessId(0),
         run: RunId(1),
         fingerprint: 1,
-        former: None,
         levels: Levels::OURS,
         listen: (String::new(), 0),
         listen_on: Vec::new(),
