@@ -1,35 +1,78 @@
-//! Generates the C header from `src/ffi` with cbindgen, into cargo's output directory.
+//! Generates the C headers from `src/ffi` with cbindgen, into cargo's output directory.
 //!
-//! Hosts use the committed copy, `include/mako_raft.h`. `tools/header` compares the two, and
-//! `MAKO_RAFT_ACCEPT=1 cargo test --workspace --test header` updates the committed one.
+//! Hosts use the committed copies in `include/`. `tools/header` compares the two, and
+//! `MAKO_RAFT_ACCEPT=1 cargo test --workspace --test header` updates the committed ones.
 
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use cbindgen::{Bindings, Config};
+
+/// The functions and constants of `mako_raft_shard.h` begin with one of these. It also gets the
+/// types that they need.
+const SHARD_PREFIXES: &[&str] = &[
+    "mako_raft_shard_",
+    "mako_raft_receipt_",
+    "mako_raft_cluster_",
+    "mako_raft_channel_",
+    "mako_raft_gate_",
+    "mako_raft_output_",
+    "mako_raft_input_",
+    "mako_raft_digest_",
+    "mako_raft_text_free",
+    "mako_raft_state_free",
+    "mako_raft_published_free",
+    "mako_raft_last_error",
+    "mako_raft_version",
+    "mako_raft_log",
+    "mako_raft_set_log_sink",
+    "mako_raft_withdraw_module",
+    "MAKO_RAFT_SAVE_",
+    "MAKO_RAFT_STEP_DOWN_",
+];
+
 fn main() {
     let package = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
     let root = package.join("../..");
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
-    for input in ["build.rs", "cbindgen.toml", "src/ffi"] {
+    for input in ["build.rs", "cbindgen.toml", "src/ffi", "tools/header"] {
         println!("cargo:rerun-if-changed=../../{input}");
     }
+    let is_for_shards = |name: &str| SHARD_PREFIXES.iter().any(|it| name.starts_with(it));
 
-    let generated = out.join("mako_raft.h");
-    generate_header(&root, &generated);
-    println!("cargo:rustc-env=MAKO_RAFT_GENERATED_HEADER={}", generated.display());
+    let mut global = generate(&root, config(&root, "mako_raft"));
+    global.functions.retain(|it| !is_for_shards(it.path.name()));
+    global.constants.retain(|it| !is_for_shards(it.path.name()));
+
+    let mut shard_config = config(&root, "mako_raft_shard");
+    let functions = global.functions.iter().map(|it| &it.path);
+    let others = functions.chain(global.constants.iter().map(|it| &it.path));
+    shard_config.export.exclude.extend(others.map(ToString::to_string));
+    let shard = generate(&root, shard_config);
+    shard.write_to_file(out.join("mako_raft_shard.h"));
+
+    let types = Vec::from_iter(shard.items.iter().map(|it| it.deref().path()));
+    global.items.retain(|it| !types.contains(&it.deref().path()));
+    global.config.after_includes = Some("\n#include \"mako_raft_shard.h\"".to_owned());
+    global.write_to_file(out.join("mako_raft.h"));
+}
+
+fn config(root: &Path, header: &str) -> Config {
+    let preamble = fs::read_to_string(root.join(format!("tools/header/{header}.txt")));
+    let mut config = Config::from_file(root.join("cbindgen.toml")).expect("cbindgen.toml parses");
+    config.header = Some(preamble.expect("each header has a preamble"));
+    config.include_guard = Some(format!("{}_H", header.to_uppercase()));
+    config
 }
 
 /// Parses only the files of `src/ffi`, so that nothing else can become part of the ABI.
-fn generate_header(root: &Path, to: &Path) {
-    let config =
-        cbindgen::Config::from_file(root.join("cbindgen.toml")).expect("cbindgen.toml parses");
+fn generate(root: &Path, config: Config) -> Bindings {
     let mut builder = cbindgen::Builder::new().with_config(config);
     for source in ffi_sources(root) {
         builder = builder.with_src(source);
     }
-    let bindings = builder.generate().expect("src/ffi has C-compatible signatures");
-    bindings.write_to_file(to);
+    builder.generate().expect("src/ffi has C-compatible signatures")
 }
 
 /// The modules in the order in which `src/ffi/mod.rs` declares them. The header keeps that order.

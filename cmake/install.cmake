@@ -13,7 +13,8 @@ mako_raft_read_manifest(version MAKO_RAFT_VERSION)
 mako_raft_read_manifest(description MAKO_RAFT_DESCRIPTION)
 
 set(MAKO_RAFT_PACKAGE_DIR "${CMAKE_INSTALL_LIBDIR}/cmake/MakoRaft")
-install(FILES "${MAKO_RAFT_ROOT}/include/mako_raft.h" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}")
+install(FILES "${MAKO_RAFT_ROOT}/include/mako_raft.h" "${MAKO_RAFT_ROOT}/include/mako_raft_shard.h"
+  DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}")
 install(DIRECTORY "${MAKO_RAFT_ROOT}/include/mako_raft" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}")
 install(FILES "${MAKO_RAFT_LIBRARY}" DESTINATION "${CMAKE_INSTALL_LIBDIR}")
 install(FILES "${MAKO_RAFT_LIBRARY_DIR}/libmako_raft.so" DESTINATION "${CMAKE_INSTALL_LIBDIR}")

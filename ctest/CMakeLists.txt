@@ -265,7 +265,7 @@ set_tests_properties(surface.a_second_provider_in_front_fails_the_link PROPERTIE
 
 add_test(NAME surface.exported_symbols
   COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/surface/exported_symbols.sh" "${CMAKE_NM}" "${MAKO_RAFT_LIBRARY}"
-          "${MAKO_RAFT_ROOT}/include/mako_raft.h")
+          "${MAKO_RAFT_ROOT}/include/mako_raft.h" "${MAKO_RAFT_ROOT}/include/mako_raft_shard.h")
 
 # Nothing that a release exported is missing or changed.
 add_test(NAME surface.hosts_of_earlier_versions_find_what_they_use

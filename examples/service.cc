@@ -15,7 +15,7 @@
 //
 // It answers one request at a time and does not encrypt them, so it is only an example.
 #include <arpa/inet.h>
-#include <mako_raft.h>
+#include <mako_raft_shard.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>

@@ -14,79 +14,8 @@
  *   MAKO_RAFT_OK, mako_raft_setup works again in the same process, as a new incarnation.
  *
  *   Those functions act on one default shard. A host that needs several shards in one process,
- *   a response to each log, or linearizable reads calls mako_raft_shard_start instead, and then the
- *   mako_raft_shard_ functions with its handle.
- *
- * CONVENTIONS, for every function unless it says otherwise
- *   Threads    Any function may be called from any thread, concurrently. If a function must not be
- *              called "inside a callback", its description says so.
- *   Errors     A function that can fail returns a mako_raft_status. On failure it leaves its
- *              out-parameters unchanged, unless its description says what it stores, and
- *              mako_raft_last_error() describes the problem and the remedy. No exception or panic
- *              escapes from a function in this header. The library never aborts or exits the
- *              process, except if a memory allocation fails. Allow memory for
- *              raft.log_memory_bytes, twice the longest log, and raft.queue_bytes for each
- *              partition.
- *   fork       A child that is forked while the library is set up, or while a shard handle is open,
- *              must end with exec or _exit, and until then can make only async-signal-safe calls.
- *              In that child, a function of this library that returns a status fails
- *              with MAKO_RAFT_ORDER. Other functions do nothing and return their documented empty
- *              value (0, false, null, MAKO_RAFT_UNKNOWN_SITE). Functions that need neither setup
- *              nor a library lock still work: mako_raft_version, mako_raft_last_error,
- *              mako_raft_log (which writes a line to standard error), and the mako_raft_names_ and
- *              mako_raft_hosts_ functions. Until the child calls exec or exits, the parent's port
- *              and data directory stay in use, even if the parent has died.
- *   exit       The host may call exit(), or return from main, at any time. Callbacks end before the
- *              host's static objects are destroyed: a running callback has 2 s to return, and no
- *              new one starts. After that, no context destructor or log sink is called either.
- *              mako_raft_shutdown still works in an atexit handler or a static destructor, but
- *              delivers nothing more in this process.
- *   dlclose    A host that is unloaded while the process continues must call
- *              mako_raft_withdraw_module first. The library itself is never unloaded.
- *   Cancelling A thread that is cancelled with pthread_cancel ends at its next call of
- *              mako_raft_submit or mako_raft_wait_for_submit, or while it waits in one of them. In
- *              any other function, cancellation is deferred until the call has returned.
- *   Pointers   An input pointer must not be null unless its description allows it; a null one is
- *              reported as MAKO_RAFT_INVALID. If the description of an output pointer says "may be
- *              null", a caller that does not need the value may pass null.
- *   Strings    A const char* argument is NUL-terminated UTF-8, and is copied. A returned const
- *              char* belongs to the library; each function says how long it remains valid.
- *   Handles    The caller owns a handle that is returned through an output pointer, and must pass
- *              it to the matching _free function exactly once. The _free functions accept null.
- *   Callbacks  A callback consists of a function pointer, a void* context that is opaque to the
- *              library, and a destructor for the context, which may be null.
- *
- *              The destructor is called exactly once for each registration call, even if that call
- *              fails: when the registration is replaced, when a clean shutdown removes it, or
- *              before the failing call returns. It runs on the thread that replaces the
- *              registration, that sets up or shuts down the library, or that made the last
- *              delivery. It never runs before the callback has returned for the last time.
- *
- *              If a callback is still running when the shutdown stops waiting for it
- *              (MAKO_RAFT_UNFINISHED), its thread is left running. If the callback returns later,
- *              that thread reports the delivered and the lost logs to the outcome callback, runs
- *              the destructors of the callbacks that it called, and ends. The threads of the other
- *              partitions have already ended, and have run the destructors of their callbacks as
- *              usual. The only contexts that are never destroyed are those that no thread had
- *              picked up, because they were registered after their partition's last log.
- *
- *              "Inside a callback" includes context destructors. On a library thread, it also
- *              includes the destructors of C++ thread_local objects that callbacks created there.
- *              These run when the thread ends, and the shutdown waits for them.
- *
- *              The library may call a callback on a thread other than the one that registered it,
- *              and holds none of its own locks during the call. A callback must not unwind: no C++
- *              exception or longjmp may leave it.
- *
- *              Log, outcome and election callbacks run with the signal mask of the caller of
- *              mako_raft_setup2, so the host's signal handlers may run on their threads. Threads
- *              and programs that they start inherit the mask. The library's other threads,
- *              including the one that calls a log sink, block all signals except SIGPROF and those
- *              raised by their own faults.
- *
- *              Log, outcome and election callbacks have a stack of 8 MiB, or the process's soft
- *              limit (RLIMIT_STACK) at mako_raft_setup2 if that is larger and finite. A log sink
- *              has a stack of 2 MiB.
+ *   a response to each log, or linearizable reads uses mako_raft_shard.h instead. This header
+ *   includes that one, whose conventions hold for all functions.
  *
  * THE C++ FUNCTIONS OF MAKO AND THEIR C EQUIVALENTS
  *   setup                                      mako_raft_setup
@@ -123,41 +52,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-// The `cut` of a mako_raft_failover_log if all of its transactions are to be replayed.
-#define MAKO_RAFT_NO_CUT UINT64_MAX
-
-// Whether a gate is open, at the cost of one relaxed load. See mako_raft_gate_open_flag.
-#define MAKO_RAFT_GATE_IS_OPEN(flag) (__atomic_load_n((flag), __ATOMIC_RELAXED) != 0)
+#include "mako_raft_shard.h"
 
 // "Nobody knows", where a site id is returned.
 #define MAKO_RAFT_UNKNOWN_SITE 65535
-
-// For mako_raft_set_save_mode: delivery stops until the save callbacks have returned.
-#define MAKO_RAFT_SAVE_BLOCKING 0
-
-// Delivery stops only while the host captures a point, which it then writes on another thread.
-#define MAKO_RAFT_SAVE_CAPTURED 1
-
-// The host reads its live database on another thread. After a load, the logs since the start of the
-// scan are delivered again, so applying them must be idempotent.
-#define MAKO_RAFT_SAVE_LIVE_SCAN 2
-
-// For mako_raft_set_on_step_down: the host promises nothing. A former leader never loads a
-// snapshot, and needs a restart before it leads again if one of its logs was lost or dropped.
-#define MAKO_RAFT_STEP_DOWN_UNKNOWN 0
-
-// The host rolls back every transaction whose log was not accepted.
-#define MAKO_RAFT_STEP_DOWN_UNDO 1
-
-// When the election callback returns from announcing a step-down, the host's workers have stopped
-// and dropped their batches. The library then replaces the database with a snapshot. The logs
-// after it go to the follower callback, so the host may see a slot twice.
-#define MAKO_RAFT_STEP_DOWN_RELOAD 2
-
-// The host applies a log only after its commit, so a lost or refused log leaves no trace, and its
-// save callbacks write committed state even while it leads. If it also registers pause callbacks,
-// it executes first, and promises only that it keeps uncommitted state apart by itself.
-#define MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER 3
 
 // A kind of request: YCSB's read-modify-write.
 #define MAKO_RAFT_NC_RMW 0
@@ -179,53 +77,6 @@
 
 // TPC-C's stock-level.
 #define MAKO_RAFT_NC_STOCK_LEVEL 6
-
-// What a fallible function returns. The text that goes with a code other than `MAKO_RAFT_OK` is
-// mako_raft_last_error(). New codes may be added at the end.
-enum mako_raft_status
-#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-  : int32_t
-#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
- {
-    // Done.
-    MAKO_RAFT_OK = 0,
-    // An argument, a file, a key or a value is wrong. Nothing was changed.
-    MAKO_RAFT_INVALID = 1,
-    // The call is not allowed now: a second setup, setup2 before setup, any call before the setup or
-    // setup2 that it needs, shutdown from inside a callback. Nothing was changed.
-    MAKO_RAFT_ORDER = 2,
-    // This process does not lead; the log was not accepted.
-    MAKO_RAFT_NOT_LEADER = 3,
-    // The partition's queue stayed full for raft.submit_wait_ms; the log was not accepted.
-    MAKO_RAFT_QUEUE_FULL = 4,
-    // The library is shutting down or was shut down.
-    MAKO_RAFT_SHUT_DOWN = 5,
-    // An address can't be bound, a directory can't be written.
-    MAKO_RAFT_IO = 6,
-    // Shutdown left something running, a callback that does not return; or what was asked was done in
-    // part, or whether it was done is not known. The text says which.
-    MAKO_RAFT_UNFINISHED = 7,
-    // A defect of the library: a panic was stopped at this boundary, or the replica has stopped
-    // itself. Please report it with the text.
-    MAKO_RAFT_INTERNAL = 8,
-    // From mako_raft_receipt_wait: the log was accepted, but is not committed and never will be.
-    // It is safe to submit it again. From mako_raft_wait_for_submit and the functions that shut
-    // down: some accepted logs were not delivered here, although other replicas may have them.
-    MAKO_RAFT_LOST = 9,
-    // From mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now. From a
-    // channel: its cluster epoch has ended. From mako_raft_shard_backup: the backup may be stale.
-    MAKO_RAFT_UNAVAILABLE = 10,
-    // Only from mako_raft_receipt_wait: the log was accepted, and this replica will never learn or
-    // apply its result. It may be committed, so submitting it again may apply it twice.
-    MAKO_RAFT_OUTCOME_UNKNOWN = 11,
-};
-#ifndef __cplusplus
-#if __STDC_VERSION__ >= 202311L
-typedef enum mako_raft_status mako_raft_status;
-#else
-typedef int32_t mako_raft_status;
-#endif // __STDC_VERSION__ >= 202311L
-#endif // __cplusplus
 
 // Whether this process's database has received all logs. New values may be added at the end.
 enum mako_raft_database_state
@@ -253,36 +104,9 @@ typedef int32_t mako_raft_database_state;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
-// A connection for the host's calls, between the leaders of two shards in one cluster epoch
-// (docs/cluster.md). Messages arrive whole and in order. One thread at a time sends or receives.
-//
-// Its functions return `MAKO_RAFT_UNAVAILABLE` if the epoch has ended, `MAKO_RAFT_UNFINISHED` after
-// the timeout, `MAKO_RAFT_SHUT_DOWN` if the channel is closed, and `MAKO_RAFT_IO` if it has failed.
-typedef struct mako_raft_channel mako_raft_channel;
-
-// The cluster of shards that a replica belongs to (docs/cluster.md). Any thread may use it, also
-// after the shutdown. Its functions return 0 or false for null. Only opening and accepting a channel
-// wait for the replica.
-typedef struct mako_raft_cluster mako_raft_cluster;
-
-// Parks a host's workers between transactions. It needs no setup, and its functions ignore null.
-// A worker runs:
-//
-// ```c
-// while (mako_raft_gate_enter(gate)) {
-//     while (MAKO_RAFT_GATE_IS_OPEN(flag)) execute_one_transaction();
-//     submit_batch();
-//     mako_raft_gate_leave(gate);
-// }
-// ```
-typedef struct mako_raft_gate mako_raft_gate;
-
 // Process names and their addresses, sorted by name. Made by mako_raft_get_hosts, given back by
 // mako_raft_hosts_free.
 typedef struct mako_raft_hosts mako_raft_hosts;
-
-// Supplies the state of a partition. Valid during the callback that was given it.
-typedef struct mako_raft_input mako_raft_input;
 
 // The names of this process's sites, the last site of the file first. Made by mako_raft_setup,
 // given back by mako_raft_names_free.
@@ -291,16 +115,6 @@ typedef struct mako_raft_names mako_raft_names;
 // A list of requests from network clients, oldest first. It is created by
 // mako_raft_nc_take_requests and freed with mako_raft_nc_requests_free.
 typedef struct mako_raft_nc_requests mako_raft_nc_requests;
-
-// Receives a response or the state of a partition. Valid during the callback that was given it.
-typedef struct mako_raft_output mako_raft_output;
-
-// The outcome of a log, a read barrier or a watch. It stays valid after its shard has been freed.
-typedef struct mako_raft_receipt mako_raft_receipt;
-
-// One running replica of a shard. A process may hold any number of them, with or without the
-// default shard of mako_raft_setup. A `timeout_ms` below 0 means no limit.
-typedef struct mako_raft_shard mako_raft_shard;
 
 // Supplies the state of a partition while the host loads it. It is valid only during the call of
 // the mako_raft_load_callback, and only on that thread.
@@ -329,15 +143,6 @@ typedef uint32_t (*mako_raft_log_callback)(void *context,
                                            size_t len,
                                            uint32_t partition,
                                            uint64_t slot);
-
-// Frees a callback's context. Called exactly once for each registration; may be null. What is an error
-// inside a callback is one in here too.
-typedef void (*mako_raft_destructor)(void *context);
-
-// Called on one thread of the library, in order: `code` is 1 when this process has become the
-// leader, after every log of earlier leaders has been delivered here, and 0 when another run has
-// taken over or this replica has failed. raft.election_codes changes or silences the values.
-typedef void (*mako_raft_election_callback)(void *context, int32_t code);
 
 // Called on the partition's thread, in ticket order per partition: the `count` logs with the
 // tickets `first_ticket`, `first_ticket` + 1, ... that mako_raft_submit gave out have been
@@ -378,207 +183,6 @@ typedef bool (*mako_raft_load_callback)(void *context,
                                         uint64_t slot,
                                         struct mako_raft_state_reader *reader);
 
-// Stops or restarts the host's workers. See mako_raft_register_pause.
-typedef void (*mako_raft_pause_callback)(void *context);
-
-// The process that leads a shard.
-typedef struct mako_raft_cluster_leader {
-    // Its name, followed by a NUL.
-    char name[256];
-    // Its host name or address, followed by a NUL.
-    char host[256];
-    // The port on which it replicates.
-    uint16_t port;
-} mako_raft_cluster_leader;
-
-// Returns the timestamp of the newest transaction in a log, or 0 if it has none. It runs inside
-// each submission, on the submitting thread, and must not call the library.
-typedef uint64_t (*mako_raft_timestamp_callback)(void *context,
-                                                 uint32_t partition,
-                                                 const char *log,
-                                                 size_t length);
-
-// A committed log that the watermark has passed, or that a takeover has cut. It and its bytes are
-// valid during the call of `apply`.
-typedef struct mako_raft_failover_log {
-    // The partition that it was submitted to.
-    uint32_t partition;
-    // Its number there: 1, 2, 3 and so on, the same on every replica.
-    uint64_t slot;
-    // The submitted bytes. They are read-only for a shard handle. For the default shard, the rules
-    // of mako_raft_log_callback apply.
-    const char *bytes;
-    // The number of bytes.
-    size_t length;
-    // Whether this database has already executed the log.
-    bool is_own;
-    // The value that the `timestamp` callback returned on the leader; 0 means none.
-    uint64_t timestamp;
-    // Replay only the transactions whose timestamp is at most this. It is MAKO_RAFT_NO_CUT unless
-    // a takeover has dropped some or all of them.
-    uint64_t cut;
-} mako_raft_failover_log;
-
-// Replays a log up to its cut, unless it is the host's own, and returns null. It runs on the
-// partition's thread. Any other result stops this replica, and is the reason: a string that the
-// library copies at once and does not free.
-typedef const char *(*mako_raft_failover_apply_callback)(void *context,
-                                                         const struct mako_raft_failover_log *log);
-
-// Lets the host's workers run, with timestamps above `after`. With `is_takeover`, this replica has
-// just become the leader, and must never acknowledge its earlier transactions that are still pending.
-typedef void (*mako_raft_start_callback)(void *context, uint64_t after, bool is_takeover);
-
-// Returns once every worker has submitted its batch and parked.
-typedef void (*mako_raft_stop_callback)(void *context);
-
-// The callbacks of a host that executes transactions before it submits their logs.
-// All four are required. See docs/failover.md.
-typedef struct mako_raft_failover_callbacks {
-    // Timestamps rise within a partition, and exceed those of everything that a transaction read.
-    mako_raft_timestamp_callback timestamp;
-    // It gets no log of another replica between a start and the return of the next stop.
-    mako_raft_failover_apply_callback apply;
-    // Starts and stops alternate, on one thread of the library.
-    mako_raft_start_callback start_executing;
-    // An orderly shutdown calls it. exit() does not.
-    mako_raft_stop_callback stop_executing;
-} mako_raft_failover_callbacks;
-
-// The replica has stopped itself. `reason` is valid during the call.
-typedef void (*mako_raft_failure_callback)(void *context, const char *reason);
-
-// Removes the effect of every transaction above `cut` that the host has executed since its last start
-// with `is_takeover`, and returns null. It follows a stop, on the same thread, and no other callback
-// uses the database meanwhile. The cut is never below the watermark that the host has seen. After any
-// other result the database is reloaded. That result is the reason, as for `apply`.
-typedef const char *(*mako_raft_undo_callback)(void *context, uint64_t cut);
-
-// The members of one shard whose published texts are known. Free it with mako_raft_published_free.
-typedef struct mako_raft_published {
-    // The length of both arrays.
-    size_t count;
-    // The names of those members, in ascending order.
-    const char *const *members;
-    // The text of each.
-    const char *const *texts;
-} mako_raft_published;
-
-// Stores a hash of the partition's database in `*digest`, and the version of the hash function in
-// `*version`. Equal contents must give equal digests on every replica, and only digests of the same
-// version are compared. After false, this replica is left out of the check.
-//
-// Called on the partition's own thread, while no log of any partition is delivered and a leading host
-// is paused. If it takes long, it should poll mako_raft_digest_is_cancelled.
-typedef bool (*mako_raft_digest_callback)(void *context,
-                                          uint32_t partition,
-                                          uint64_t *digest,
-                                          uint32_t *version);
-
-// A committed log. It and its bytes are valid during the call of `apply`.
-typedef struct mako_raft_committed_log {
-    // The partition that it was submitted to.
-    uint32_t partition;
-    // Its number there: 1, 2, 3 and so on, the same on every replica.
-    uint64_t slot;
-    // The submitted bytes. They are read-only.
-    const char *bytes;
-    // The number of bytes.
-    size_t length;
-    // Whether the log was submitted through this handle.
-    bool is_own;
-} mako_raft_committed_log;
-
-// Applies a committed log. What it writes to `response` goes to the receipt of a log that was
-// submitted through this handle.
-typedef void (*mako_raft_apply_callback)(void *context,
-                                         const struct mako_raft_committed_log *log,
-                                         struct mako_raft_output *response);
-
-// Writes the state of a partition. Unless the host sets `save_mode`, no log of any partition is
-// applied meanwhile. After false, the snapshot is discarded and another one is attempted later.
-typedef bool (*mako_raft_write_state_callback)(void *context,
-                                               uint32_t partition,
-                                               struct mako_raft_output *output);
-
-// Replaces the state of a partition with what was saved, on this replica or another. It must read
-// all of it. After false it is called again later, and no log is applied meanwhile.
-typedef bool (*mako_raft_read_state_callback)(void *context,
-                                              uint32_t partition,
-                                              struct mako_raft_input *input);
-
-// The database that a shard handle replicates. Zero it, then set `size` and `apply`, and the rest
-// as needed. Each partition has a thread that calls `apply`, `save` and `load`. The other
-// callbacks run in order on one more thread.
-typedef struct mako_raft_host {
-    // sizeof(mako_raft_host), or sizeof(mako_raft_extended_host) if this is the base of one.
-    size_t size;
-    // The first argument of every callback.
-    void *context;
-    // Called once: by mako_raft_shard_free, or before a start that fails returns.
-    mako_raft_destructor destructor;
-    // Required, unless the host has `try_apply` or `failover`.
-    mako_raft_apply_callback apply;
-    // Give both `save` and `load`, or neither. Without them the log on disk is compacted only up to
-    // the host's own files, if it has any.
-    mako_raft_write_state_callback save;
-    // See `save`.
-    mako_raft_read_state_callback load;
-    // Gets 1 when this replica has become the leader, and 0 when another has taken over or this
-    // one has failed.
-    mako_raft_election_callback leadership_changed;
-    // False: the database changes only in `apply`. True: the leader executes a transaction and
-    // then submits its log, as Mako does.
-    bool executes_before_submit;
-    // With `executes_before_submit`: one of MAKO_RAFT_STEP_DOWN_....
-    int32_t on_step_down;
-    // With `executes_before_submit`: both `pause` and `resume`, or neither. They work as in
-    // mako_raft_register_pause, and imply MAKO_RAFT_STEP_DOWN_RELOAD unless `on_step_down` is set.
-    mako_raft_pause_callback pause;
-    // See `pause`.
-    mako_raft_pause_callback resume;
-} mako_raft_host;
-
-// A name and its value.
-typedef struct mako_raft_pair {
-    // The name of a member, or a key of the `raft` section.
-    const char *name;
-    // The member's HOST:PORT, or the value of the setting.
-    const char *value;
-} mako_raft_pair;
-
-// Called when the outcome of a receipt is known. It must not block, because it runs on a thread that
-// applies logs or talks to the peers. That thread may block signals, and have a stack of only 2 MiB.
-typedef void (*mako_raft_ready_callback)(void *context);
-
-// The leadership and health of a replica. The library allocates it, and later releases may add
-// fields at the end. Free it with mako_raft_state_free.
-typedef struct mako_raft_state {
-    // Grows with every change of the other fields. The first version is 1.
-    uint64_t version;
-    // This replica leads, has applied all logs of earlier leaders, and accepts logs.
-    bool is_leader;
-    // This replica follows a leader, or reaches a majority of the voters.
-    bool has_quorum;
-    // The name of the leader, or null if none is known.
-    const char *leader;
-    // The word that the status shows, such as "leader" or "follower".
-    const char *role;
-    // The same for the database, such as "clean" or "loading".
-    const char *database;
-    // The Raft term, or 0 before this process has joined a shard.
-    uint64_t term;
-    // The length of `members` and `published`.
-    size_t member_count;
-    // The names of all members, including learners, and this process once it is known to be one.
-    const char *const *members;
-    // What each has given to mako_raft_shard_publish. It is null if that member has published
-    // nothing, or is not connected to this one.
-    const char *const *published;
-    // See mako_raft_shard_host_format.
-    uint32_t host_format;
-} mako_raft_state;
-
 // One partition's counters. submitted = accepted + refused, and
 // accepted = delivered_own + lost + outstanding.
 //
@@ -609,90 +213,9 @@ typedef struct mako_raft_counters {
     uint64_t reserved[6];
 } mako_raft_counters;
 
-// Receives one message of the library, one at a time and in the order in which they were said, on a thread
-// of the library. A sink that blocks holds up nothing else: messages that find no room meanwhile are dropped,
-// and one in their place says how many. Where the system has no thread left for it, it is called on the
-// thread that has something to say. `level` is 1 error, 2 warning, 3 info, 4 debug, 5 trace. `target` names the
-// part of the library, `message` has no newline at its end; both are valid during the call.
-// Messages that the sink itself causes are dropped.
-typedef void (*mako_raft_log_sink)(void *context,
-                                   int32_t level,
-                                   const char *target,
-                                   const char *message);
-
-// The same for a host that can fail. False stops this replica, because a committed log cannot be
-// skipped. What it has written to `response` is then the reason.
-typedef bool (*mako_raft_try_apply_callback)(void *context,
-                                             const struct mako_raft_committed_log *log,
-                                             struct mako_raft_output *response);
-
-// Returns the last slot of a partition that the host's own files hold, or 0.
-typedef uint64_t (*mako_raft_persisted_callback)(void *context, uint32_t partition);
-
-// Begins a save of a partition, while no log of any partition is applied. One call of `save` follows
-// every call that returns true, even if the save has been cancelled meanwhile.
-typedef bool (*mako_raft_capture_callback)(void *context, uint32_t partition);
-
-// Completes the logs of a partition that were applied since the last call, of which `slot` is the
-// last. False stops this replica. What it has written to `reason` then says why.
-typedef bool (*mako_raft_end_batch_callback)(void *context,
-                                             uint32_t partition,
-                                             uint64_t slot,
-                                             struct mako_raft_output *reason);
-
-// A host with further callbacks. Zero it, set `base.size` to sizeof(mako_raft_extended_host), and
-// pass `&base` to the start.
-typedef struct mako_raft_extended_host {
-    // The callbacks of every host.
-    struct mako_raft_host base;
-    // Replaces `base.apply`.
-    mako_raft_try_apply_callback try_apply;
-    // Called once if the disk or `try_apply` fails. Calls then return MAKO_RAFT_INTERNAL.
-    mako_raft_failure_callback replica_failed;
-    // For a host with its own files. The start calls it for each partition, on the caller's thread
-    // and before the handle exists. Delivery continues after that slot. It is called again after
-    // each `load`, on that thread. See mako_raft_shard_set_persisted.
-    mako_raft_persisted_callback persisted;
-    // One of MAKO_RAFT_SAVE_.... Unless it is MAKO_RAFT_SAVE_BLOCKING, `base.save` runs on a second
-    // thread of the partition while logs are applied, and must return as soon as a write fails.
-    int32_t save_mode;
-    // Required with MAKO_RAFT_SAVE_CAPTURED, to keep the state that `base.save` then writes.
-    // Optional with MAKO_RAFT_SAVE_LIVE_SCAN.
-    mako_raft_capture_callback capture;
-    // Optional. It is called for every partition; see mako_raft_shard_check.
-    mako_raft_digest_callback digest;
-    // Turns on failover with a watermark, as mako_raft_register_failover does. It replaces `apply`,
-    // `try_apply`, `pause`, `resume` and `on_step_down`. Receipts then have an empty response.
-    struct mako_raft_failover_callbacks failover;
-    // Optional, with `failover`. A deposed leader then needs no snapshot.
-    mako_raft_undo_callback undo;
-    // The newest format of its own logs and snapshots that this host can read, as in
-    // mako_raft_set_host_format. mako_raft_shard_host_format says which it may write.
-    uint32_t format;
-    // With `failover`: the highest timestamp that this host can handle, as in
-    // mako_raft_set_timestamp_limit. 0 means that its timestamps do not run out.
-    uint64_t timestamp_limit;
-    // The limit to assume for a member that has declared none. 0 means `timestamp_limit`.
-    uint64_t unreported_timestamp_limit;
-    // Optional, so that many logs can share one transaction. Their receipts, and read barriers, wait
-    // until it has returned. The partition's thread calls it before it sleeps, stops or calls anything
-    // else, and at the latest after 1,024 logs, 4 MiB or 50 ms, but not after `try_apply` has failed.
-    mako_raft_end_batch_callback end_batch;
-} mako_raft_extended_host;
-
 #ifdef __cplusplus
 extern "C" {
 #endif // __cplusplus
-
-// The message of the last call of this library that failed on the calling thread; an empty string
-// when none has failed yet. Calls that succeed leave it alone. Never null.
-//
-// The text belongs to the library and lives until the next failing call on this thread or the
-// thread's end, whichever comes first; copy it to keep it. Works in thread_local destructors too.
-const char *mako_raft_last_error(void);
-
-// The library's version, "major.minor.patch". A static string.
-const char *mako_raft_version(void);
 
 // Declares that the program uses Mako's own startup: it ignores the results of this library, and
 // only its designated process executes, on a database that starts empty. `mako-raft prepare-mako`
@@ -1126,66 +649,6 @@ mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
                                           void *context,
                                           mako_raft_destructor destructor);
 
-// Declares whether this host accepts channels. Call it with true before the host's first start.
-// With false, it also makes mako_raft_cluster_accept_channel return.
-void mako_raft_cluster_set_accepts_channels(const struct mako_raft_cluster *cluster,
-                                            bool accepts);
-
-// Whether the leader of `shard` accepts channels from this host in the epoch of its last start.
-// Both processes need level 10.
-bool mako_raft_cluster_accepts_channels(const struct mako_raft_cluster *cluster,
-                                        uint32_t shard);
-
-// Waits for the next channel from another shard. Returns null if this host accepts none, or the
-// replica has shut down.
-struct mako_raft_channel *mako_raft_cluster_accept_channel(const struct mako_raft_cluster *cluster);
-
-// Opens a channel to the leader of `shard` in `epoch`, and writes it to `channel`. The other host
-// learns `tag`, which may be the number of the worker. A failure has no effect in that shard.
-mako_raft_status mako_raft_cluster_open_channel(const struct mako_raft_cluster *cluster,
-                                                uint32_t shard,
-                                                uint64_t epoch,
-                                                uint32_t tag,
-                                                struct mako_raft_channel **channel);
-
-// The shard at the other end.
-uint32_t mako_raft_channel_shard(const struct mako_raft_channel *channel);
-
-// The cluster epoch that the channel belongs to.
-uint64_t mako_raft_channel_epoch(const struct mako_raft_channel *channel);
-
-// The number that the caller has given the channel.
-uint32_t mako_raft_channel_tag(const struct mako_raft_channel *channel);
-
-// Sends a message of at most 16 MiB. It waits only if the connection is full, and only while the
-// epoch runs. After an error, the other side does not get the message, and unless the error is
-// `MAKO_RAFT_INVALID`, the channel is closed.
-mako_raft_status mako_raft_channel_send(const struct mako_raft_channel *channel,
-                                        const char *data,
-                                        size_t size,
-                                        uint64_t timeout_ms);
-
-// Waits for a message while the epoch runs. Use it for a reply, and while locks are held. The bytes
-// are valid until the next message is received, or the channel is freed. After the timeout and the
-// end of the epoch, the channel is still open.
-mako_raft_status mako_raft_channel_receive(const struct mako_raft_channel *channel,
-                                           uint64_t timeout_ms,
-                                           const char **data,
-                                           size_t *size);
-
-// The same, but it waits until the channel is closed. The caller may start its epoch earlier and end
-// it later than this host, and needs a refusal meanwhile.
-mako_raft_status mako_raft_channel_next_call(const struct mako_raft_channel *channel,
-                                             const char **data,
-                                             size_t *size);
-
-// Ends the channel for both sides, and wakes the thread that waits on it. Any thread may call it.
-// The library closes a channel once every shard has left its epoch.
-void mako_raft_channel_close(const struct mako_raft_channel *channel);
-
-// Closes and frees a channel that no other thread uses.
-void mako_raft_channel_free(struct mako_raft_channel *channel);
-
 // Writes the Raft leader of the default shard as far as this replica knows it, with its address in
 // the member table. The shard need not be in a cluster, and the leader's host may not execute yet.
 // Returns false if no leader is known, before mako_raft_setup2 and after the shutdown. Any thread may
@@ -1195,49 +658,6 @@ bool mako_raft_get_leader(struct mako_raft_cluster_leader *leader);
 // Returns a new handle for the cluster of the default shard. It is null before mako_raft_setup, and
 // unless raft.cluster is set. Such a shard needs a host with a watermark and an undo callback.
 struct mako_raft_cluster *mako_raft_get_cluster(void);
-
-// Frees a handle. It does not affect the replica.
-void mako_raft_cluster_free(struct mako_raft_cluster *cluster);
-
-// The number of this shard: its position in the cluster file, from 0.
-uint32_t mako_raft_cluster_shard(const struct mako_raft_cluster *cluster);
-
-// The number of shards.
-uint32_t mako_raft_cluster_shards(const struct mako_raft_cluster *cluster);
-
-// The cluster epoch of the host's last start, which every call to another shard must carry. Read
-// it in `start_executing`. Epoch 0 is the initial load, and has no such calls.
-uint64_t mako_raft_cluster_epoch(const struct mako_raft_cluster *cluster);
-
-// Writes the leader of `shard` in that epoch. Returns false in epoch 0, and for an unknown shard.
-bool mako_raft_cluster_get_leader(const struct mako_raft_cluster *cluster,
-                                  uint32_t shard,
-                                  struct mako_raft_cluster_leader *leader);
-
-// Whether transactions of `epoch` can still be completed. Once it is false, `stop_executing` must not
-// wait for other shards any more: it wakes the workers that do, and frees the locks that other
-// shards hold here.
-bool mako_raft_cluster_is_running(const struct mako_raft_cluster *cluster,
-                                  uint64_t epoch);
-
-// The highest timestamp that any shard is known to have used. Raise the host's clock to it before
-// each promise, or an idle shard holds back the others.
-uint64_t mako_raft_cluster_clock(const struct mako_raft_cluster *cluster);
-
-// Reports that a call to another shard has failed, so its effect is unknown. This ends `epoch` in
-// all shards, and is ignored if the epoch has already ended. Call it before the worker parks or
-// promises.
-void mako_raft_cluster_call_failed(const struct mako_raft_cluster *cluster,
-                                   uint64_t epoch);
-
-// Reports that the initial load has been submitted, or that there is none. Call it after every
-// start in epoch 0.
-void mako_raft_cluster_finish_load(const struct mako_raft_cluster *cluster);
-
-// Reports that the database has more than an initial load. Call it while applying such a log, and
-// while loading such a snapshot. If the shard has not joined the cluster, its data is that of a
-// single shard. This replica then does not lead, so the shard still works without the cluster file.
-void mako_raft_cluster_note_transactions(const struct mako_raft_cluster *cluster);
 
 // Turns on failover with a watermark (docs/failover.md). `*callbacks` is copied, and replaces the
 // leader, follower and pause callbacks. Logs are submitted with mako_raft_submit, between a start
@@ -1293,45 +713,15 @@ void mako_raft_set_timestamp_limit(uint64_t own,
 // its last report to this process. It is 0 if unknown. It waits for the library's event loop.
 uint64_t mako_raft_timestamp_limit(void);
 
-// Returns a new gate, which is closed. Never null.
-struct mako_raft_gate *mako_raft_gate_new(void);
-
-// Ends the use of a gate. Workers that are parked in it stay parked forever. Its few bytes remain
-// valid, so a static destructor may call this during exit() while workers still run.
-void mako_raft_gate_free(struct mako_raft_gate *gate);
-
-// Returns the argument for MAKO_RAFT_GATE_IS_OPEN. It is valid as long as the gate.
-const uint32_t *mako_raft_gate_open_flag(const struct mako_raft_gate *gate);
-
-// Lets the workers run. Call it in `start_executing`.
-void mako_raft_gate_open(const struct mako_raft_gate *gate);
-
-// Closes the gate, and waits until every worker has left. Call it in `stop_executing`. A worker
-// that has entered must not call it, or shut the library down, because it would wait for itself.
-void mako_raft_gate_close(const struct mako_raft_gate *gate);
-
-// Closes the gate permanently, and releases the parked workers. Call it before joining them.
-void mako_raft_gate_shut_down(const struct mako_raft_gate *gate);
-
-// Parks until the gate is open, and counts the caller as a running worker. Returns false, without
-// counting it, after mako_raft_gate_shut_down. pthread_cancel does not end the wait.
-bool mako_raft_gate_enter(const struct mako_raft_gate *gate);
-
-// Stops counting a worker that has entered. It must have submitted everything that it executed.
-void mako_raft_gate_leave(const struct mako_raft_gate *gate);
-
 // Declares the newest format of its own logs and snapshots that this host can read. The numbers are
 // the host's, and a host that never calls this has format 0. It can be called at any time after
 // mako_raft_setup, and holds until the shutdown. A shard handle takes its format from
 // mako_raft_extended_host instead.
-//
-// Once every member supports level 10 and has declared a format above 0, the shard moves to that
-// level, which ends the possibility of a rollback. A lower raft.level_max on any member prevents that.
 void mako_raft_set_host_format(uint32_t newest);
 
 // The newest format that the host may write: the lowest among the members, including learners. An
 // absent member counts with its last report to this process, and one that was never heard as 0, so
-// the result can fall. It is 0 until the shard has committed level 10, and before mako_raft_setup2.
+// the result can fall. It is 0 before mako_raft_setup2.
 // It waits for the library's event loop.
 uint32_t mako_raft_host_format(void);
 
@@ -1342,19 +732,6 @@ mako_raft_status mako_raft_publish(const char *text);
 // Returns what this process and the connected members of the default shard have published. A new text
 // takes a moment to appear. The list is empty before mako_raft_setup2. The call does not block.
 struct mako_raft_published *mako_raft_get_published(void);
-
-// The same for the connected voters of another shard. The list is empty on a learner, and for this
-// shard or an unknown one. The result is null for null.
-struct mako_raft_published *mako_raft_cluster_get_published(const struct mako_raft_cluster *cluster,
-                                                            uint32_t shard);
-
-// Frees a list and its texts. Null is ignored.
-void mako_raft_published_free(struct mako_raft_published *published);
-
-// Whether the digest that this thread is computing is no longer wanted, because of an election, a
-// timeout or a shutdown. The callback should then return at once; its result is ignored. False
-// outside a digest callback. It takes no lock.
-bool mako_raft_digest_is_cancelled(void);
 
 // Registers the digest callback of a partition of the default shard, for `mako-raft check` and
 // raft.check_interval_ms. One registration may stand for the whole database. All processes of the
@@ -1367,343 +744,6 @@ mako_raft_status mako_raft_register_digest(uint32_t partition,
                                            mako_raft_digest_callback callback,
                                            void *context,
                                            mako_raft_destructor destructor);
-
-// Appends a copy of `length` bytes to a response or to a saved state.
-//
-// Errors: MAKO_RAFT_UNFINISHED if the save has been cancelled or has failed, even if `length` is 0.
-mako_raft_status mako_raft_output_write(struct mako_raft_output *output,
-                                        const void *bytes,
-                                        size_t length);
-
-// Reads the next `capacity` bytes of a saved state, and stores in `*length` how many there were.
-// That is less than `capacity` only at the end.
-//
-// Errors: MAKO_RAFT_UNFINISHED if the snapshot is damaged or the load has been cancelled.
-mako_raft_status mako_raft_input_read(struct mako_raft_input *input,
-                                      void *buffer,
-                                      size_t capacity,
-                                      size_t *length);
-
-// Starts the replica named `process` of the shard that the YAML `files` describe, and never waits
-// for its peers. The variables MAKO_RAFT_* apply. `*host` is copied. `*shard` is stored before the
-// first callback can run, and is null after an error.
-//
-// The files of a shard with raft.shard_name need not list the process. The replica then searches for
-// a member table that does, for as long as it takes. The handle works meanwhile: the role is
-// "unformed", logs get MAKO_RAFT_NOT_LEADER, read barriers MAKO_RAFT_UNAVAILABLE, and commands
-// MAKO_RAFT_ORDER. An error that only the table reveals, such as a busy port, reaches the host
-// through mako_raft_shard_state and the callback `replica_failed`.
-//
-// Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting, or if there is neither
-// raft.data_dir nor raft.durability "memory"; MAKO_RAFT_IO if the port or the data directory cannot
-// be used.
-mako_raft_status mako_raft_shard_launch(const char *process,
-                                        const char *const *files,
-                                        size_t file_count,
-                                        const struct mako_raft_host *host,
-                                        struct mako_raft_shard **shard);
-
-// The same without files. The replicas that create a shard must be given the same `members` in the
-// same order; the first one is the preferred leader. `settings` are keys of the `raft` section, such
-// as "data_dir" or "tls.ca". Of the variables MAKO_RAFT_*, only DATA_DIR, DURABILITY, BOOTSTRAP and
-// TLS_MODE apply, each unless `settings` has that key.
-mako_raft_status mako_raft_shard_launch_with(const char *process,
-                                             uint32_t partitions,
-                                             const struct mako_raft_pair *members,
-                                             size_t member_count,
-                                             const struct mako_raft_pair *settings,
-                                             size_t setting_count,
-                                             const struct mako_raft_host *host,
-                                             struct mako_raft_shard **shard);
-
-// As mako_raft_shard_launch, but it blocks during the search, and returns the errors after it too.
-// If `process` is mistyped in a named shard, it therefore never returns.
-mako_raft_status mako_raft_shard_start(const char *process,
-                                       const char *const *files,
-                                       size_t file_count,
-                                       const struct mako_raft_host *host,
-                                       struct mako_raft_shard **shard);
-
-// As mako_raft_shard_launch_with, but it blocks as mako_raft_shard_start does.
-mako_raft_status mako_raft_shard_start_with(const char *process,
-                                            uint32_t partitions,
-                                            const struct mako_raft_pair *members,
-                                            size_t member_count,
-                                            const struct mako_raft_pair *settings,
-                                            size_t setting_count,
-                                            const struct mako_raft_host *host,
-                                            struct mako_raft_shard **shard);
-
-// Stops accepting logs, waits at most raft.drain_ms for the accepted ones, and ends the replica's
-// threads. Other threads may use the handle meanwhile. A repeated call returns the same status.
-//
-// Errors: MAKO_RAFT_INTERNAL if the replica had stopped itself; MAKO_RAFT_UNFINISHED if a callback
-// is still running after 10 s; MAKO_RAFT_ORDER inside a callback.
-mako_raft_status mako_raft_shard_shutdown(const struct mako_raft_shard *shard);
-
-// Shuts the replica down if it is still running, calls the host's destructor and frees the handle.
-// Callbacks may use the handle until the shutdown has ended; other threads must not. Null is ignored.
-//
-// Inside a callback, it stops the replica and leaves the rest to a background thread. If a callback
-// does not return within 10 s, the handle is never freed and the destructor is not called.
-void mako_raft_shard_free(struct mako_raft_shard *shard);
-
-// Copies a log and queues it on the leader. Logs of one partition are applied in the order in which
-// they were accepted. If the queue is full, this waits at most raft.submit_wait_ms.
-//
-// The first member also queues logs after its start, while it knows no leader. They are lost if
-// another member is elected. With `executes_before_submit`, that queue also ends when the replica
-// receives an earlier log or a snapshot.
-//
-// `*receipt` is a new handle for the outcome; `receipt` may be null.
-// Errors, after which the log was not accepted: MAKO_RAFT_NOT_LEADER, MAKO_RAFT_QUEUE_FULL,
-// MAKO_RAFT_SHUT_DOWN, and MAKO_RAFT_INVALID for an unknown partition or a log that is too long.
-mako_raft_status mako_raft_shard_submit(const struct mako_raft_shard *shard,
-                                        uint32_t partition,
-                                        const void *log,
-                                        size_t length,
-                                        struct mako_raft_receipt **receipt);
-
-// The same without waiting: returns MAKO_RAFT_QUEUE_FULL at once if the queue is full or leadership
-// is being transferred. With `executes_before_submit`, that refusal diverges the database.
-mako_raft_status mako_raft_shard_try_submit(const struct mako_raft_shard *shard,
-                                            uint32_t partition,
-                                            const void *log,
-                                            size_t length,
-                                            struct mako_raft_receipt **receipt);
-
-// `*receipt` is a new handle that is ready once mako_raft_shard_try_submit may no longer return
-// MAKO_RAFT_QUEUE_FULL for a log of `length` bytes: the queue has space and no transfer is in
-// progress, or this replica has lost its leadership or has ended. It is ready at once if that is
-// already so, and its result is always MAKO_RAFT_OK.
-//
-// It reserves nothing, so watch again if the next attempt is refused too. Make that attempt on one
-// of your own threads, because a submission inside a callback ignores the limits of the queue.
-// Errors: MAKO_RAFT_INVALID for an unknown partition.
-mako_raft_status mako_raft_shard_watch_queue(const struct mako_raft_shard *shard,
-                                             uint32_t partition,
-                                             size_t length,
-                                             struct mako_raft_receipt **receipt);
-
-// For a host with `failover` callbacks: as mako_raft_promise. For another host it returns
-// MAKO_RAFT_INVALID.
-mako_raft_status mako_raft_shard_promise(const struct mako_raft_shard *shard,
-                                         uint32_t partition,
-                                         uint64_t timestamp);
-
-// As mako_raft_watermark. It is 0 for null.
-uint64_t mako_raft_shard_watermark(const struct mako_raft_shard *shard);
-
-// As mako_raft_replay_floor. It is 0 for null.
-uint64_t mako_raft_shard_replay_floor(const struct mako_raft_shard *shard);
-
-// As mako_raft_get_cluster. It is null for null.
-struct mako_raft_cluster *mako_raft_shard_get_cluster(const struct mako_raft_shard *shard);
-
-// Returns once every log that was committed before this call has been applied here. A read of the
-// local database is then linearizable. It works on the leader and on followers.
-//
-// Errors: MAKO_RAFT_UNAVAILABLE after the timeout, if the leader runs an earlier release, or if the
-// local database is unusable and cannot be reloaded; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
-// callback.
-mako_raft_status mako_raft_shard_read_barrier(const struct mako_raft_shard *shard,
-                                              int64_t timeout_ms);
-
-// Starts the same barrier without waiting, also inside a callback. `*receipt` is a new handle for
-// its result, which includes the errors above. Concurrent barriers share their messages. Freeing the
-// receipt does not end the barrier, so give it a timeout.
-mako_raft_status mako_raft_shard_begin_read_barrier(const struct mako_raft_shard *shard,
-                                                    int64_t timeout_ms,
-                                                    struct mako_raft_receipt **receipt);
-
-// For a host with its own files: they now hold all logs of `partition` up to `slot` durably, so the
-// Raft log may be compacted that far. It may be called inside a callback.
-//
-// Errors: MAKO_RAFT_INVALID for an unknown partition, or a slot that this replica has not reached.
-mako_raft_status mako_raft_shard_set_persisted(const struct mako_raft_shard *shard,
-                                               uint32_t partition,
-                                               uint64_t slot);
-
-// For a host with its own files: a snapshot of all partitions would now have about this size. The
-// replica leaves space for one, and warns if none would fit. Otherwise it assumes the size of the
-// last snapshot that it has seen since its start. It never blocks, and ignores 0.
-mako_raft_status mako_raft_shard_set_snapshot_bytes(const struct mako_raft_shard *shard,
-                                                    uint64_t bytes);
-
-// Stops this replica as a failed `try_apply` does. Any thread may call it, also inside a callback.
-// It never blocks, and does nothing once the replica has ended. `replica_failed` follows.
-mako_raft_status mako_raft_shard_fail(const struct mako_raft_shard *shard,
-                                      const char *reason);
-
-// For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
-// would no longer block. That happens inside this call if the outcome is known. Otherwise it happens
-// on a thread of the library or inside the call that decides the outcome, such as a shutdown, even
-// if the receipt has been freed. The callback may read and free the receipt.
-//
-// Errors: MAKO_RAFT_ORDER if the receipt already has a callback.
-mako_raft_status mako_raft_receipt_notify(const struct mako_raft_receipt *receipt,
-                                          mako_raft_ready_callback callback,
-                                          void *context);
-
-// Waits until the log is committed and has been applied here. A `timeout_ms` of 0 only polls.
-//
-// Stores the log's slot, and what `apply` wrote as its response. Those bytes live as long as the
-// receipt. `slot`, `response` and `length` may be null.
-// Errors: MAKO_RAFT_LOST if the log is certainly not committed; MAKO_RAFT_OUTCOME_UNKNOWN if it may
-// be committed, but this replica will never report its result; MAKO_RAFT_UNFINISHED after the
-// timeout, or at once inside a callback. The log is then undecided, and the wait may be repeated.
-// Only MAKO_RAFT_LOST makes it safe to submit the log again.
-//
-// A read barrier or a watch has slot 0, an empty response, and the errors that its function lists.
-mako_raft_status mako_raft_receipt_wait(const struct mako_raft_receipt *receipt,
-                                        int64_t timeout_ms,
-                                        uint64_t *slot,
-                                        const char **response,
-                                        size_t *length);
-
-// Frees a receipt, which does not cancel its log or its callback. Null is ignored.
-void mako_raft_receipt_free(struct mako_raft_receipt *receipt);
-
-// Waits until the version of the state is not `seen`, and stores that state. With a `seen` of 0 it
-// returns the current state at once. `*state` is null after an error.
-//
-// Errors: MAKO_RAFT_UNFINISHED after the timeout, or if it would wait inside a callback;
-// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
-mako_raft_status mako_raft_shard_state(const struct mako_raft_shard *shard,
-                                       uint64_t seen,
-                                       int64_t timeout_ms,
-                                       struct mako_raft_state **state);
-
-// Stores a new receipt that is ready once the version of the state is not `seen`, which may be at
-// once. Then read the state with mako_raft_shard_state, and watch its version. The receipt has
-// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
-mako_raft_status mako_raft_shard_watch_state(const struct mako_raft_shard *shard,
-                                             uint64_t seen,
-                                             struct mako_raft_receipt **receipt);
-
-// Frees a state and its texts. Null is ignored.
-void mako_raft_state_free(struct mako_raft_state *state);
-
-// Publishes a short text, such as the address for this replica's clients, in place of the last one.
-// The empty text withdraws it. Members find it in their mako_raft_state, and the voters of other
-// shards with mako_raft_cluster_get_published. It is not stored, and the call does not block.
-//
-// Errors: MAKO_RAFT_INVALID unless it is at most 512 bytes of UTF-8 without control characters;
-// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
-mako_raft_status mako_raft_shard_publish(const struct mako_raft_shard *shard,
-                                         const char *text);
-
-// As mako_raft_host_format, for the `format` of an extended host. It does not block, and is 0 for null.
-uint32_t mako_raft_shard_host_format(const struct mako_raft_shard *shard);
-
-// As mako_raft_timestamp_limit. It is 0 for null.
-uint64_t mako_raft_shard_timestamp_limit(const struct mako_raft_shard *shard);
-
-// Whether this replica leads and accepts logs; false for null. Another replica may have taken over
-// without its knowledge, so this does not replace mako_raft_shard_read_barrier.
-bool mako_raft_shard_is_leader(const struct mako_raft_shard *shard);
-
-// Stores the status as JSON, as the status endpoint serves it. Free it with mako_raft_text_free.
-mako_raft_status mako_raft_shard_status(const struct mako_raft_shard *shard,
-                                        char **json);
-
-// Stores the file for a process that has been added or moved, as YAML. It has the members, and the
-// shard's name and other shared settings as defaults. Free it with mako_raft_text_free.
-//
-// If this replica has raft.data_dir, raft.tls or raft.cluster, that process needs its own: append a
-// `raft` section, pass a second file, or set MAKO_RAFT_*. Its start names those that it lacks.
-mako_raft_status mako_raft_shard_members(const struct mako_raft_shard *shard,
-                                         char **yaml);
-
-// Frees the text of mako_raft_shard_status, mako_raft_shard_members or mako_raft_shard_check. Null is
-// ignored.
-void mako_raft_text_free(char *text);
-
-// Creates a new, empty shard, and waits until it has a leader. A shard with data directories needs
-// this once, on one voter. It waits until all voters are running. Do not call it at every start: if
-// all voters have started without their data, it creates an empty shard.
-//
-// Errors: MAKO_RAFT_ORDER if the shard exists, and inside a callback; MAKO_RAFT_UNFINISHED after the
-// timeout.
-mako_raft_status mako_raft_shard_init(const struct mako_raft_shard *shard,
-                                      int64_t timeout_ms);
-
-// Lets this replica continue after it was halted, because its shard was bootstrapped by accident and
-// has met an older one. Stop the older shard permanently first.
-//
-// Errors: MAKO_RAFT_ORDER if it is not halted or still reaches the older shard, and inside a callback.
-mako_raft_status mako_raft_shard_resume(const struct mako_raft_shard *shard);
-
-// Makes `process` the preferred leader, and waits until it leads. Any member may ask.
-//
-// Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;
-// MAKO_RAFT_ORDER inside a callback.
-mako_raft_status mako_raft_shard_transfer_leadership(const struct mako_raft_shard *shard,
-                                                     const char *process,
-                                                     int64_t timeout_ms);
-
-// Adds a member at `address` (HOST:PORT), and waits until the change is committed. Any member may
-// ask, and a change may be repeated.
-//
-// Errors: MAKO_RAFT_ORDER if the change would cost the quorum or the last usable database, and
-// inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
-mako_raft_status mako_raft_shard_add_member(const struct mako_raft_shard *shard,
-                                            const char *process,
-                                            const char *address,
-                                            int64_t timeout_ms);
-
-// Gives a member another address. Otherwise as mako_raft_shard_add_member.
-mako_raft_status mako_raft_shard_update_member(const struct mako_raft_shard *shard,
-                                               const char *process,
-                                               const char *address,
-                                               int64_t timeout_ms);
-
-// Removes a member. Otherwise as mako_raft_shard_add_member.
-mako_raft_status mako_raft_shard_remove_member(const struct mako_raft_shard *shard,
-                                               const char *process,
-                                               int64_t timeout_ms);
-
-// Takes a snapshot of everything applied here so far, and waits until this replica has stored it.
-// `*index` is its last entry of the Raft log; `index` may be null.
-//
-// Errors: MAKO_RAFT_ORDER if no replica can save, and inside a callback; MAKO_RAFT_UNFINISHED after
-// the timeout.
-mako_raft_status mako_raft_shard_snapshot(const struct mako_raft_shard *shard,
-                                          int64_t timeout_ms,
-                                          uint64_t *index);
-
-// Compares the digests of all replicas, as `mako-raft check` does. Any member may ask. `*is_equal` is
-// true only if every configured voter was compared and all agree. If `json` is not null, it receives
-// the details on success; free them with mako_raft_text_free.
-//
-// Errors: MAKO_RAFT_ORDER without a digest callback, if an election has cancelled the check, and inside
-// a callback; MAKO_RAFT_UNFINISHED after the timeout.
-mako_raft_status mako_raft_shard_check(const struct mako_raft_shard *shard,
-                                       int64_t timeout_ms,
-                                       bool *is_equal,
-                                       char **json);
-
-// Writes a backup for `mako-raft restore`, with everything committed so far. The file appears only
-// when it is complete and durable. `*index` is its last entry of the Raft log; `index` may be null.
-// The replica may have to catch up first, and in memory to take a snapshot. The timeout limits only
-// those waits.
-//
-// Errors: MAKO_RAFT_UNAVAILABLE if no leader confirms the commit index within five seconds. The file is
-// then kept, but may lack acknowledged logs. The other errors leave no file: MAKO_RAFT_ORDER if this
-// replica belongs to a cluster, is not a current member or cannot supply a complete backup, and inside
-// a callback; MAKO_RAFT_IO if the file exists or cannot be written.
-mako_raft_status mako_raft_shard_backup(const struct mako_raft_shard *shard,
-                                        const char *path,
-                                        int64_t timeout_ms,
-                                        uint64_t *index);
-
-// Lets this replica continue alone after a majority is lost for good, and waits until it leads. Logs
-// that only the others had are lost. Stop the others permanently first, or there will be two shards.
-//
-// Errors: MAKO_RAFT_ORDER if a leader, a majority or a better survivor is within reach, for a few
-// seconds after the failure, and inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
-mako_raft_status mako_raft_shard_force_new_cluster(const struct mako_raft_shard *shard,
-                                                   int64_t timeout_ms);
 
 // Fills `*counters` for `partition`. After a shutdown they are the last run's, until the next setup.
 // Errors: MAKO_RAFT_INVALID for a null pointer, a `size` that is not set, a partition that the shard
@@ -1738,25 +778,6 @@ mako_raft_status mako_raft_microbench(void);
 
 // As mako_raft_microbench.
 mako_raft_status mako_raft_microbench_queue(void);
-
-// Sends the library's messages to `sink` in place of standard error, from now on; a null `sink`
-// returns to standard error. RUST_LOG filters either way (default: info). May be called at any
-// time, also before mako_raft_setup. What was said before goes to the former sink; when this returns,
-// that is called no more and its destructor has been called. Where a call of it stands still for a second,
-// or is the caller of this function, the destructor is called when that call returns.
-// When the process exits, the sink gets what was said until then; later messages go to standard error.
-//
-// Errors: MAKO_RAFT_ORDER where the program, being written in Rust, has installed a logger of its
-// own: messages go there.
-mako_raft_status mako_raft_set_log_sink(mako_raft_log_sink sink,
-                                        void *context,
-                                        mako_raft_destructor destructor);
-
-// Writes `message` where the library's own messages go. `level` as in mako_raft_log_sink; a value
-// outside 1..5 counts as the nearest. A null message is ignored. Returns when the message is written, or when
-// its reader, or the host's sink, has taken none for a second: the process may end next.
-void mako_raft_log(int32_t level,
-                   const char *message);
 
 // Starts the server for Mako's network clients. It listens on ports 10010, 10011, ... of `host`,
 // one for each of the partitions 0 to `nthreads` - 1, and queues the clients' requests for
@@ -1817,26 +838,6 @@ const int64_t *mako_raft_nc_requests_get(const struct mako_raft_nc_requests *req
 
 // Frees the list. Null is ignored.
 void mako_raft_nc_requests_free(struct mako_raft_nc_requests *requests);
-
-// Withdraws every function registered by the module (program or shared object) that contains the
-// address `inside`. This is for a host, such as a plugin, that is unloaded with dlclose while the
-// process continues. After MAKO_RAFT_OK, the library calls no callback, context destructor or log
-// sink of that module again.
-//
-// If the module has registered log callbacks, the library is shut down, as by mako_raft_shutdown.
-// It is safer to shut it down beforehand, because callbacks may use objects that dlclose destroys
-// first.
-//
-// A host written in C calls this before dlclose, or from a function that dlclose runs:
-//
-// __attribute__((destructor)) static void unload(void) { mako_raft_withdraw_module(&plugin_data); }
-//
-// Mako's C++ functions do this automatically. At exit() the call is unnecessary and does nothing.
-//
-// Errors: MAKO_RAFT_ORDER inside a callback, and while a shard handle has callbacks in the module;
-// MAKO_RAFT_UNFINISHED if a function of the module is still running after 10 s, in which case the
-// module must not be unloaded.
-mako_raft_status mako_raft_withdraw_module(const void *inside);
 
 #ifdef __cplusplus
 }  // extern "C"

@@ -85,7 +85,7 @@ lint_other_languages() {
   local file scripts
   while read -r file; do
     has_format "$file" clang-format --assume-filename="$file"
-  done < <(linted '*.cc' '*.h' '*.c' | grep -vx include/mako_raft.h)
+  done < <(linted '*.cc' '*.h' '*.c' | grep -vx 'include/mako_raft\(_shard\)\?.h')
   mapfile -t scripts < <(linted '*.sh' .ci/run)
   shellcheck -x "${scripts[@]}" || failed=1
   # With the CPU time that clippy leaves, which uses one core for much of its run. The programs of earlier releases are

@@ -10,7 +10,7 @@
 //! | [`config`] | build a configuration in code or read it from files |
 //! | [`helper`] | want the global functions that Mako's C++ calls |
 //!
-//! Later releases keep these items, [`ids`] and the C ABI (`include/mako_raft.h`) compatible.
+//! Later releases keep these items, [`ids`] and the C ABI (`include/*.h`) compatible.
 //! The other modules serve the tools and tests of this repository and may change.
 //!
 //! # Example

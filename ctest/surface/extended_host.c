@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "mako_raft.h"
+#include "mako_raft_shard.h"
 
 enum { TIMEOUT_MS = 30000 };
 

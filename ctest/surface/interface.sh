@@ -61,7 +61,7 @@ layouts() {
 
 list() {
   declarations c mako_raft.h >"$work/c"
-  sed -n 's/^#define \(MAKO_RAFT_[A-Z_]* .\)/value \1/p' "$include/mako_raft.h"
+  sed -n 's/^#define \(MAKO_RAFT_[A-Z_]* .\)/value \1/p' "$include"/mako_raft*.h
   grep '^enum ' "$work/c" | sed 's/^enum \([a-z_]*\) { \(.*\)}/\2/' | tr ',' '\n' | sed -n 's/^ *\(M.*[0-9]\) *$/value \1/p'
   grep -v -e '^enum ' -e '^typedef struct .*{' -e '^extern "C"' "$work/c"
   layouts

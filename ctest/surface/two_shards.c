@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "mako_raft.h"
+#include "mako_raft_shard.h"
 
 enum { REPLICAS = 3, TIMEOUT_MS = 30000 };
 

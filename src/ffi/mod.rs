@@ -1,9 +1,9 @@
 //! The C ABI: pointers in, status codes out. No logic of its own.
 //!
 //! Every `extern "C"` function here checks its pointers, turns them into Rust values and calls one
-//! function of [`crate::helper`]. The doc comments become `include/mako_raft.h`; they are written
+//! function of [`crate::helper`]. The doc comments become the C headers in `include/`; they are written
 //! for a C or C++ programmer, and the conventions that hold for all of them stand once at the top
-//! of that header (`cbindgen.toml`).
+//! of `mako_raft_shard.h` (`tools/header/`).
 //!
 //! What every function of this room relies on, in the order worth reading:
 //! [`status`] (codes), [`boundary`] (panics stop here), [`last_error`] (the message),
