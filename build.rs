@@ -41,11 +41,12 @@ fn main() {
     }
     let is_for_shards = |name: &str| SHARD_PREFIXES.iter().any(|it| name.starts_with(it));
 
-    let mut global = generate(&root, config(&root, "mako_raft"));
+    let mut global = generate(&root, config(&root, "mako_raft", "MAKO_RAFT_H"));
     global.functions.retain(|it| !is_for_shards(it.path.name()));
     global.constants.retain(|it| !is_for_shards(it.path.name()));
 
-    let mut shard_config = config(&root, "mako_raft_shard");
+    // `mako_raft/shard.h` has the guard without "ABI".
+    let mut shard_config = config(&root, "mako_raft_shard", "MAKO_RAFT_SHARD_ABI_H");
     let functions = global.functions.iter().map(|it| &it.path);
     let others = functions.chain(global.constants.iter().map(|it| &it.path));
     shard_config.export.exclude.extend(others.map(ToString::to_string));
@@ -58,11 +59,11 @@ fn main() {
     global.write_to_file(out.join("mako_raft.h"));
 }
 
-fn config(root: &Path, header: &str) -> Config {
+fn config(root: &Path, header: &str, guard: &str) -> Config {
     let preamble = fs::read_to_string(root.join(format!("tools/header/{header}.txt")));
     let mut config = Config::from_file(root.join("cbindgen.toml")).expect("cbindgen.toml parses");
     config.header = Some(preamble.expect("each header has a preamble"));
-    config.include_guard = Some(format!("{}_H", header.to_uppercase()));
+    config.include_guard = Some(guard.to_owned());
     config
 }
 

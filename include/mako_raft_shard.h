@@ -87,8 +87,8 @@
  */
 
 
-#ifndef MAKO_RAFT_SHARD_H
-#define MAKO_RAFT_SHARD_H
+#ifndef MAKO_RAFT_SHARD_ABI_H
+#define MAKO_RAFT_SHARD_ABI_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -1028,4 +1028,4 @@ mako_raft_status mako_raft_withdraw_module(const void *inside);
 }  // extern "C"
 #endif  // __cplusplus
 
-#endif  /* MAKO_RAFT_SHARD_H */
+#endif  /* MAKO_RAFT_SHARD_ABI_H */
