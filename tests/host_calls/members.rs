@@ -3,7 +3,6 @@
 use std::ffi::CStr;
 use std::mem::MaybeUninit;
 use std::sync::Arc;
-use std::time::Duration;
 
 use harness::library::{listen_to_all, with_library, Shard, PORT, SHOWS_STATUS};
 use harness::wait::wait_for;
@@ -67,10 +66,6 @@ fn status(shard: &Shard) -> mako_raft::shard::Report {
     serde_json::from_str(&get(shard, "/status").1).unwrap()
 }
 
-fn level(shard: &Shard) -> Option<u16> {
-    status(shard).replica?.level
-}
-
 fn note(shard: &Shard) -> String {
     status(shard).host_format.and_then(|it| it.note).unwrap_or_default()
 }
@@ -93,16 +88,15 @@ fn start_p1(shard: &Shard) -> mako_raft::Shard {
 }
 
 #[test]
-fn the_level_rises_only_once_the_host_has_declared_a_format() {
+fn a_declared_format_holds_until_the_shutdown() {
     with_library(|| {
         let shard = Shard::new(1, SHOWS_STATUS);
         let _calls = shard.lead();
-        std::thread::sleep(Duration::from_millis(300));
-        assert_eq!((mako_raft_host_format(), level(&shard)), (0, Some(1)));
+        assert_eq!(mako_raft_host_format(), 0);
         assert_eq!(status(&shard).host_format, None);
         mako_raft_set_host_format(3);
         wait_for("the format is 3", || mako_raft_host_format() == 3);
-        assert_eq!((level(&shard), note(&shard)), (Some(10), String::new()));
+        assert_eq!(note(&shard), "");
         helper::shutdown().unwrap();
         assert_eq!(mako_raft_host_format(), 0);
     });
@@ -139,7 +133,6 @@ fn the_leader_and_the_format_follow_the_member_table() {
         });
         wait_for("p2 is elected", || p1.transfer_leadership("p2", SOON).is_ok());
         wait_for("p2 is known", || leader() == at("p2", PORT + 2));
-        assert!(level(&shard) < Some(10));
         helper::shutdown().unwrap();
         assert_eq!(leader(), None);
         drop((p1, p2));

@@ -1,6 +1,5 @@
 //! `raft.compression` and `raft.link_bytes_per_s` on real replicas.
 
-use std::fs;
 use std::time::{Duration, Instant};
 
 use harness::shard::{Layout, NAMES};
@@ -26,17 +25,6 @@ fn start(builder: impl Fn(&str) -> Builder) -> [Replica; 3] {
     let replicas = start_voters(|name| Replica::start(&builder(name), Execution::AfterCommit));
     replicas[0].wait_until_leading();
     replicas
-}
-
-fn format_of(layout: &Layout, name: &str) -> u32 {
-    let meta = fs::read_to_string(layout.path(name).join("group-0/META")).unwrap();
-    meta.lines().find_map(|line| line.strip_prefix("format ")).unwrap().parse().unwrap()
-}
-
-/// Returns once `leader` has applied the level, and so compresses.
-fn wait_for_level_9(layout: &Layout, leader: &Replica) {
-    eventually(|| (format_of(layout, "a") == 6).then_some(()).ok_or("an earlier format"));
-    leader.write(1, "after-the-level").unwrap();
 }
 
 /// Short ones, ones with a chunk of their own, and fragmented ones.
@@ -77,7 +65,6 @@ fn logs_stay_compressed_in_a_followers_backup_and_are_replayed_without_the_setti
         let (layout, logs) = (Layout::new(), logs());
         let replicas =
             start(|name| builder(&layout, name, if name == "a" { codec } else { "off" }));
-        wait_for_level_9(&layout, &replicas[0]);
         write_all(&replicas[0], &logs);
         assert!(replicas.iter().all(|replica| replica.read(0) == logs), "{codec}");
         let ((bytes, has_compressed), submitted) = (backup(&replicas[2]), logs.concat().len());
@@ -86,7 +73,7 @@ fn logs_stay_compressed_in_a_followers_backup_and_are_replayed_without_the_setti
             "{} of {submitted} bytes",
             bytes.len()
         );
-        assert!(bytes.starts_with(b"mako-raft backup 3\n") && format_of(&layout, "c") == 6);
+        assert!(bytes.starts_with(b"mako-raft backup 3\n"));
         shut_down_all(&replicas);
 
         let replicas = NAMES
@@ -100,7 +87,6 @@ fn logs_stay_compressed_in_a_followers_backup_and_are_replayed_without_the_setti
 fn a_transfer_commits_the_logs_that_are_being_compressed() {
     let (layout, logs) = (Layout::new(), logs());
     let replicas = start(|name| builder(&layout, name, "zstd"));
-    wait_for_level_9(&layout, &replicas[0]);
     let receipts: Vec<_> =
         logs.iter().map(|log| replicas[0].shard.submit(0, log.as_bytes()).unwrap()).collect();
     eventually(|| replicas[0].shard.transfer_leadership("b", SOON));
@@ -126,7 +112,6 @@ fn a_link_sends_no_more_than_its_limit() {
 fn a_link_that_cannot_keep_up_compresses_short_logs() {
     let layout = Layout::new();
     let replicas = start(|name| builder(&layout, name, "lz4").set("link_bytes_per_s", "1MiB"));
-    wait_for_level_9(&layout, &replicas[0]);
     let logs = vec!["x".repeat(200); 20_000];
     write_all(&replicas[0], &logs);
     assert!(replicas[2].read(0) == logs);

@@ -36,8 +36,7 @@ fn check_and_continue(builders: [Builder; 2]) {
         assert_eq!(shards.each_ref().map(lineage), ["c83a05dd8e8e6449", "e216ea6782f5bbab"]);
         for shard in shards {
             let report = shard.report();
-            // This host declares no format, so the level comes from the directory.
-            assert_eq!(report.replica.unwrap().level, Some(10));
+            assert_eq!(report.replica.unwrap().level, Some(11));
             assert!(report.last_backup_age_seconds.is_some());
         }
     });

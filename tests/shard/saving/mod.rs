@@ -174,13 +174,13 @@ fn a_leader_stays_paused_until_its_scan_has_ended_even_in_a_shutdown() {
 }
 
 #[test]
-fn the_level_for_scans_is_raised_before_the_first_tick() {
+fn the_level_is_raised_before_the_first_tick() {
     let builder = Layout::new().alone();
     let builder =
         builder.set("tick_ms", "100").set("heartbeat_ms", "100").set("election_ms", "1000");
     let leader = Replica::start(builder, SaveMode::LiveScan, PAUSES);
     leader.shard.wait_until(SOON, |state| state.is_leader).unwrap();
-    assert_eq!(leader.write("first"), 4, "it follows the term's empty entry and two levels");
+    assert_eq!(leader.write("first"), 3, "it follows the term's empty entry and the level");
 }
 
 #[test]

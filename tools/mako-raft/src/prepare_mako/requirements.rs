@@ -26,7 +26,7 @@ pub const NAMES: &[(&str, &str)] = &[
     (
         "src/mako/lib/common.h",
         "ADVANCER_MARKER_NUM EXTRA_BITS_FOR_VALUE Encode NUM_TABLES_PER_SHARD Node \
-         convertCluster getCurrentTimeMillis",
+         getCurrentTimeMillis",
     ),
     ("src/mako/lib/configuration.h", "shard warehouses"),
     ("src/mako/lib/shardClient.h", "ShardClient stopped transport"),

@@ -69,7 +69,7 @@ impl Replica {
         let shard = format!("--member {name}=HOST:7001 --partitions 2 -P {name}");
         until(layout, 0, &format!("restore {shard} -r {name} {name}.backup"), "Restored");
         let meta = fs::read_to_string(layout.path(&format!("{name}/group-0/META"))).unwrap();
-        assert!(meta.contains("format 4"), "{meta}");
+        assert!(meta.contains("format 7"), "{meta}");
         Self::start(layout, name, &[name])
     }
 

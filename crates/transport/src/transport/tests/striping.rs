@@ -63,7 +63,9 @@ fn lanes_keep_their_order_in_both_directions_and_nothing_overtakes_control() {
 fn compressed_frames_arrive_whole_at_a_peer_that_does_not_compress() {
     for codec in [Compression::Lz4, Compression::Zstd] {
         let shard = Shard::new(2);
-        let (mut zero, mut one) = (shard.node(0), node(&shard, 1, |_| ()));
+        // Entries are compressed only on a link that cannot keep up.
+        let mut zero = node(&shard, 0, |limits| limits.link_bytes_per_s = Some(1 << 20));
+        let mut one = node(&shard, 1, |_| ());
         let threads = [(&mut zero, codec), (&mut one, Compression::Off)].map(|(node, codec)| {
             let workers = Arc::new(CompressionWorkers::new(codec));
             node.transport.set_offload(Offload { slabs: None, compression: Some(workers.clone()) });
