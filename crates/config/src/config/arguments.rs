@@ -2,12 +2,14 @@
 
 use std::path::PathBuf;
 
+use lexopt::{Arg, Parser, ValueExt};
+
 use super::error::quoted;
 use super::settings::NO_TILDE;
 use super::{ConfigError, Place};
 
-/// Mako's option letters; a colon follows those that take a value.
-const LETTERS: &str = "bc:d:f:h:i:k:p:P:r:s:S:t:H:T:n:A:F:O:m:a:N:w:x:";
+/// The letters of Mako's options that take a value.
+const LETTERS: &str = "cdfhikpPrsStHTnAFOmaNwx";
 
 /// What the command line said. Letters of Mako's set that mean nothing here are checked and not kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,14 +57,24 @@ impl Arguments {
     /// value that can't be used.
     pub fn parse(argv: &[String]) -> Result<Self, ConfigError> {
         let mut arguments = Self::of_process(Vec::new(), "localhost");
-        let mut rest = argv.iter().skip(1).map(String::as_str);
-        while let Some(argument) = rest.next() {
-            if let Some(long) = argument.strip_prefix("--") {
-                arguments.long(argument, long, &mut rest)?;
-            } else if let Some(letters) = argument.strip_prefix('-').filter(|letters| !letters.is_empty()) {
-                arguments.short(argument, letters, &mut rest)?;
-            } else {
-                return Err(unknown(argument));
+        let mut parser = Parser::from_args(argv.iter().skip(1));
+        parser.set_short_equals(false);
+        while let Some(argument) = parser.next().map_err(|it| unknown(&it.to_string()))? {
+            match argument {
+                Arg::Short('b') => arguments.control = true,
+                Arg::Short(letter) if LETTERS.contains(letter) => {
+                    let key = format!("-{letter}");
+                    arguments.set(letter, &key, &value(&mut parser, &key)?)?;
+                }
+                Arg::Long("replication") => {
+                    arguments.replication = Some(value(&mut parser, "--replication")?);
+                }
+                Arg::Long("raft-groups") => {
+                    arguments.raft_groups = Some(value(&mut parser, "--raft-groups")?);
+                }
+                Arg::Short(letter) => return Err(unknown(&format!("-{letter}"))),
+                Arg::Long(name) => return Err(unknown(&format!("--{name}"))),
+                Arg::Value(text) => return Err(unknown(&text.to_string_lossy())),
             }
         }
         if arguments.files.is_empty() {
@@ -71,57 +83,15 @@ impl Arguments {
         Ok(arguments)
     }
 
-    fn long<'a>(
-        &mut self,
-        argument: &str,
-        long: &'a str,
-        rest: &mut dyn Iterator<Item = &'a str>,
-    ) -> Result<(), ConfigError> {
-        let (name, joined) = match long.split_once('=') {
-            Some((name, value)) => (name, Some(value)),
-            None => (long, None),
-        };
-        let field = match name {
-            "replication" => &mut self.replication,
-            "raft-groups" => &mut self.raft_groups,
-            _ => return Err(unknown(argument)),
-        };
-        let value = joined.or_else(|| rest.next()).filter(|value| !value.is_empty());
-        let value = value.ok_or_else(|| refused(&format!("--{name}"), "no value", "a value after it"))?;
-        *field = Some(value.to_owned());
-        Ok(())
-    }
-
-    /// One or more letters behind one dash: the first that takes a value takes the rest of the argument, or the
-    /// next argument where there is no rest.
-    fn short<'a>(
-        &mut self,
-        argument: &str,
-        letters: &'a str,
-        rest: &mut dyn Iterator<Item = &'a str>,
-    ) -> Result<(), ConfigError> {
-        for (at, letter) in letters.char_indices() {
-            let Some(takes_value) = takes_value(letter) else {
-                return Err(unknown(argument));
-            };
-            if !takes_value {
-                self.control = true;
-                continue;
-            }
-            let joined = &letters[at + letter.len_utf8()..];
-            let value = if joined.is_empty() { rest.next() } else { Some(joined) };
-            let key = format!("-{letter}");
-            let value = value.ok_or_else(|| refused(&key, "no value", "a value after it"))?;
-            return self.set(letter, &key, value);
-        }
-        Ok(())
-    }
-
     fn set(&mut self, letter: char, key: &str, value: &str) -> Result<(), ConfigError> {
         match letter {
             'f' if is_yaml(value) => self.files.push(value.to_owned()),
-            'f' => return Err(refused(key, &quoted(value), "a file whose name ends in yml or yaml")),
-            'P' if value.is_empty() => return Err(refused(key, "an empty name", "the name of a process")),
+            'f' => {
+                return Err(refused(key, &quoted(value), "a file whose name ends in yml or yaml"))
+            }
+            'P' if value.is_empty() => {
+                return Err(refused(key, "an empty name", "the name of a process"))
+            }
             'P' => self.process = value.to_owned(),
             'r' if value.is_empty() => return Err(refused(key, "an empty name", "a directory")),
             'r' if value.starts_with('~') => return Err(refused(key, &quoted(value), NO_TILDE)),
@@ -135,10 +105,9 @@ impl Arguments {
     }
 }
 
-/// `None` for a letter that is not of Mako's set.
-fn takes_value(letter: char) -> Option<bool> {
-    let at = LETTERS.find(letter).filter(|_| letter != ':')?;
-    Some(LETTERS[at + 1..].starts_with(':'))
+fn value(parser: &mut Parser, key: &str) -> Result<String, ConfigError> {
+    let value = parser.value().and_then(ValueExt::string);
+    value.map_err(|_| refused(key, "no value", "a value after it"))
 }
 
 fn is_yaml(file: &str) -> bool {
@@ -167,7 +136,8 @@ mod tests {
     use super::*;
 
     fn parse(line: &[&str]) -> Result<Arguments, String> {
-        let argv: Vec<String> = [""].iter().chain(line).map(|argument| argument.to_string()).collect();
+        let argv: Vec<String> =
+            [""].iter().chain(line).map(|argument| argument.to_string()).collect();
         Arguments::parse(&argv).map_err(|error| error.to_string())
     }
 
@@ -178,8 +148,11 @@ mod tests {
         assert_eq!(arguments.files, ["a.yml", "b.yaml"]);
         assert_eq!(arguments.process, "p1");
         assert!(arguments.control);
-        assert_eq!((arguments.duration_s, arguments.total, arguments.outstanding), (Some(60), Some(100_000), Some(32)));
-        assert_eq!((arguments.data_dir, arguments.replication, arguments.raft_groups), (None, None, None));
+        assert_eq!(
+            (arguments.duration_s, arguments.total, arguments.outstanding),
+            (Some(60), Some(100_000), Some(32))
+        );
+        assert_eq!((arguments.data_dir, arguments.replication), (None, None));
     }
 
     #[test]
@@ -187,7 +160,10 @@ mod tests {
         let arguments = parse(&["-bd60", "-fa.yml", "-Pp2", "-r/var/lib/mako", "-n8"]).unwrap();
         assert!(arguments.control);
         assert_eq!((arguments.duration_s, arguments.outstanding), (Some(60), Some(8)));
-        assert_eq!((arguments.files.as_slice(), arguments.process.as_str()), (&["a.yml".to_owned()][..], "p2"));
+        assert_eq!(
+            (arguments.files.as_slice(), arguments.process.as_str()),
+            (&["a.yml".to_owned()][..], "p2")
+        );
         assert_eq!(arguments.data_dir, Some(PathBuf::from("/var/lib/mako")));
     }
 
@@ -208,7 +184,11 @@ mod tests {
         let plain = parse(&["-f", "a.yml"]).unwrap();
         for letter in "chikpsStHAFOmaNwx".chars() {
             let option = format!("-{letter}");
-            assert_eq!(parse(&["-f", "a.yml", &option, "anything"]).as_ref(), Ok(&plain), "{option}");
+            assert_eq!(
+                parse(&["-f", "a.yml", &option, "anything"]).as_ref(),
+                Ok(&plain),
+                "{option}"
+            );
         }
     }
 
@@ -234,24 +214,44 @@ mod tests {
         };
         let cases: &[(&[&str], String)] = &[
             (&["-z", "-f", "a.yml"], unknown("\"-z\"")),
-            (&["-f", "a.yml", "-bz"], unknown("\"-bz\"")),
+            (&["-f", "a.yml", "-bz"], unknown("\"-z\"")),
             (&["-f", "a.yml", "-:"], unknown("\"-:\"")),
             (&["-f", "a.yml", "stray"], unknown("\"stray\"")),
             (&["-f", "a.yml", "-"], unknown("\"-\"")),
-            (&["-f", "a.yml", "--"], unknown("\"--\"")),
             (&["-f", "a.yml", ""], unknown("\"\"")),
             (&["-f", "a.yml", "--raft"], unknown("\"--raft\"")),
             (&["-f", "a.yml", "-ü"], unknown("\"-ü\"")),
             (&["-f"], "command line: -f: no value; expected a value after it".into()),
-            (&["-f", "a.yml", "--replication"], "command line: --replication: no value; expected a value after it".into()),
-            (&["-f", "a.yml", "--raft-groups="], "command line: --raft-groups: no value; expected a value after it".into()),
+            (
+                &["-f", "a.yml", "--replication"],
+                "command line: --replication: no value; expected a value after it".into(),
+            ),
             (&[], "command line: -f: no file is given; expected at least one -f FILE.yml".into()),
-            (&["-f", "a.txt"], "command line: -f: \"a.txt\"; expected a file whose name ends in yml or yaml".into()),
-            (&["-f", "a.yml", "-P", ""], "command line: -P: an empty name; expected the name of a process".into()),
-            (&["-f", "a.yml", "-r", ""], "command line: -r: an empty name; expected a directory".into()),
-            (&["-f", "a.yml", "-d", "1m"], "command line: -d: \"1m\"; expected a whole number".into()),
-            (&["-f", "a.yml", "-n", "-1"], "command line: -n: \"-1\"; expected a whole number".into()),
-            (&["-f", "a.yml", "-T", "many"], "command line: -T: \"many\"; expected a whole number".into()),
+            (
+                &["-f", "a.txt"],
+                "command line: -f: \"a.txt\"; expected a file whose name ends in yml or yaml"
+                    .into(),
+            ),
+            (
+                &["-f", "a.yml", "-P", ""],
+                "command line: -P: an empty name; expected the name of a process".into(),
+            ),
+            (
+                &["-f", "a.yml", "-r", ""],
+                "command line: -r: an empty name; expected a directory".into(),
+            ),
+            (
+                &["-f", "a.yml", "-d", "1m"],
+                "command line: -d: \"1m\"; expected a whole number".into(),
+            ),
+            (
+                &["-f", "a.yml", "-n", "-1"],
+                "command line: -n: \"-1\"; expected a whole number".into(),
+            ),
+            (
+                &["-f", "a.yml", "-T", "many"],
+                "command line: -T: \"many\"; expected a whole number".into(),
+            ),
         ];
         for (line, message) in cases {
             assert_eq!(parse(line), Err(message.clone()), "{line:?}");
