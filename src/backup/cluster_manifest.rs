@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::error::ReadError;
 use crate::types::cluster::{Opening, Place};
 
 const FORMAT: u64 = 1;
@@ -54,15 +55,20 @@ impl ClusterManifest {
     }
 
     /// The reverse of [`Self::to_json`].
-    pub fn parse(bytes: &[u8]) -> Result<Self, String> {
+    pub fn parse(bytes: &[u8]) -> Result<Self, ReadError> {
         if bytes.len() > Self::BYTES_MAX {
-            return Err(format!("a manifest has at most {} bytes", Self::BYTES_MAX));
+            return Err(ReadError::Unfit(format!(
+                "a manifest has at most {} bytes",
+                Self::BYTES_MAX
+            )));
         }
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-        let damaged = |error| format!("the manifest is damaged: {error}");
+        let damaged = |error| ReadError::Unfit(format!("the manifest is damaged: {error}"));
         match serde_json::from_slice::<Version>(bytes).map_err(damaged)?.format {
             FORMAT => serde_json::from_slice(bytes).map_err(damaged),
-            format => Err(format!("the manifest has format {format}, and needs a later version")),
+            format => Err(ReadError::Unfit(format!(
+                "the manifest has format {format}, and needs a later version"
+            ))),
         }
     }
 }
@@ -79,7 +85,7 @@ mod tests {
     #[test]
     fn a_manifest_names_one_opening_however_it_was_saved() {
         let text = format!("\u{feff}{}", manifest(1).to_json().replace('\n', "\r\n"));
-        assert_eq!(ClusterManifest::parse(text.as_bytes()), Ok(manifest(1)));
+        assert_eq!(ClusterManifest::parse(text.as_bytes()).unwrap(), manifest(1));
         assert_ne!(manifest(1), manifest(2));
     }
 
@@ -91,7 +97,10 @@ mod tests {
             (&"[".repeat(60_000), "damaged"),
             (&" ".repeat(70_000), "at most"),
         ] {
-            assert!(ClusterManifest::parse(text.as_bytes()).unwrap_err().contains(cause));
+            assert!(ClusterManifest::parse(text.as_bytes())
+                .unwrap_err()
+                .to_string()
+                .contains(cause));
         }
     }
 }

@@ -6,7 +6,7 @@ use std::io::Write;
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 
-use super::error::BackupError;
+use super::error::{BackupError, SourceError};
 use super::format::{Summary, Writer};
 use super::history::control;
 use super::rewrite::strip_entry;
@@ -30,11 +30,11 @@ pub trait Source {
         None
     }
     /// At least one of the entries that follow `after`.
-    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String>;
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, SourceError>;
     /// The entries through `last` will not be read again.
     fn release_through(&mut self, _last: LogIndex) {}
     /// The next piece of a part of the snapshot, or `None` at its end.
-    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String>;
+    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, SourceError>;
 }
 
 /// Copies at least the entries through `required` and those that the snapshot depends on, and later
@@ -94,21 +94,24 @@ impl<W: Write> Copier<W> {
             None => required,
         };
         if base.max(holdings.commit) == LogIndex(0) {
-            return Err("it has no committed entry yet; back up another replica".to_owned().into());
+            return Err(SourceError::Behind(
+                "it has no committed entry yet; back up another replica".to_owned(),
+            )
+            .into());
         }
         let complete_at = holdings.complete_at();
         if complete_at > holdings.commit.max(base) {
-            return Err(format!(
-                "no complete backup is possible: the stored snapshot needs the entries through \
+            return Err(SourceError::Incomplete(format!(
+                "the stored snapshot needs the entries through \
                  {complete_at}, and this replica has only reached entry {}; try again, or back up \
                  another replica",
                 holdings.commit
-            )
+            ))
             .into());
         }
         let required = required.max(complete_at);
         if base < holdings.entries_after.min(required) {
-            return Err(missing_snapshot(holdings.entries_after).into());
+            return Err(SourceError::NoSnapshot(holdings.entries_after).into());
         }
         holdings.commit = holdings.commit.max(base);
         // The findings concern only the old shard, and earlier releases could not read them.
@@ -161,16 +164,8 @@ impl<W: Write> Copier<W> {
     }
 }
 
-pub(super) fn missing_snapshot(entries_after: LogIndex) -> String {
-    format!(
-        "no complete backup is possible: the Raft log is compacted up to entry {entries_after}, and \
-         no stored snapshot reaches that far. Back up a running replica whose database is complete; \
-         its host needs snapshot callbacks. If only a host's own files remain, see mako-raft import"
-    )
-}
-
 /// The entry that opens `epoch`, which must come after everything that the snapshot contains.
-fn find_opening(source: &mut dyn Source, epoch: u64) -> Result<LogIndex, String> {
+fn find_opening(source: &mut dyn Source, epoch: u64) -> Result<LogIndex, SourceError> {
     let holdings = source.holdings();
     let (mut after, commit) =
         (holdings.snapshot_index().max(holdings.entries_after), holdings.commit);
@@ -188,8 +183,8 @@ fn find_opening(source: &mut dyn Source, epoch: u64) -> Result<LogIndex, String>
             }
         }
     }
-    Err(format!(
+    Err(SourceError::Behind(format!(
         "this replica has no snapshot from before cluster epoch {epoch}, or has not reached that \
          epoch; begin the backup of the cluster again"
-    ))
+    )))
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 
+use super::error::SourceError;
 use super::format::PIECE_OVERHEAD_BYTES;
 use super::history::{is_compacted_without_snapshot, Finding, History};
 use super::{membership, Source};
@@ -42,7 +43,7 @@ impl DirectorySource {
         data_dir: &Path,
         required: Option<LogIndex>,
         warn: fn(&str),
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SourceError> {
         Self::open_reporting(data_dir, required, warn, &|_| ())
     }
 
@@ -52,7 +53,7 @@ impl DirectorySource {
         required: Option<LogIndex>,
         warn: fn(&str),
         report: &dyn Fn(&DiskError),
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SourceError> {
         let mut source = Self::open_whole(data_dir, required, warn, report)?;
         source.release_through(source.holdings.snapshot_index());
         Ok(source)
@@ -60,7 +61,11 @@ impl DirectorySource {
 
     /// For a restore that stops at the entry `last`. If the snapshot is too new for that, and the
     /// Raft log was never compacted, the source has no snapshot.
-    pub fn open_through(data_dir: &Path, last: LogIndex, warn: fn(&str)) -> Result<Self, String> {
+    pub fn open_through(
+        data_dir: &Path,
+        last: LogIndex,
+        warn: fn(&str),
+    ) -> Result<Self, SourceError> {
         let mut source = Self::open_whole(data_dir, None, warn, &|_| ())?;
         let holdings = &mut source.holdings;
         let is_too_new = last < holdings.snapshot_index().max(holdings.complete_at());
@@ -75,7 +80,7 @@ impl DirectorySource {
         required: Option<LogIndex>,
         warn: fn(&str),
         report: &dyn Fn(&DiskError),
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SourceError> {
         let lease = Lease::default();
         Self::open_with(data_dir, required, warn, report, &lease)
             .map_err(|error| cause(&lease, error))
@@ -87,15 +92,21 @@ impl DirectorySource {
         warn: fn(&str),
         report: &dyn Fn(&DiskError),
         lease: &Lease,
-    ) -> Result<Self, String> {
-        let groups =
-            disk::logged_groups(&RealFiles, data_dir).map_err(|error| error.to_string())?;
+    ) -> Result<Self, SourceError> {
+        let groups = disk::logged_groups(&RealFiles, data_dir)?;
         let (group, partitions) = match <[_; 1]>::try_from(groups) {
             Ok([only]) => only,
             Err(groups) if groups.is_empty() => {
-                return Err(format!("{} is not a data directory", data_dir.display()));
+                return Err(SourceError::Unsuitable(format!(
+                    "{} is not a data directory",
+                    data_dir.display()
+                )));
             }
-            Err(_) => return Err("it has several Raft groups; use mako-raft convert first".into()),
+            Err(_) => {
+                return Err(SourceError::Unsuitable(
+                    "it has several Raft groups; use mako-raft convert first".into(),
+                ))
+            }
         };
         let directory = disk::group_directory(data_dir, group);
         let (history, snapshot) = contents(&directory, required, warn, report, lease)?;
@@ -112,7 +123,9 @@ impl DirectorySource {
         let idle_time = idle_time(&directory, survey);
         let (snapshot, parts) = snapshot.unzip();
         let holdings = Holdings {
-            lineage: survey.lineage_id().ok_or("its replica never joined a shard")?,
+            lineage: survey.lineage_id().ok_or_else(|| {
+                SourceError::Unsuitable("its replica never joined a shard".into())
+            })?,
             partitions,
             entries_after: history.entries_after(),
             commit: history.commit(),
@@ -150,9 +163,10 @@ impl DirectorySource {
     }
 
     /// The size of the snapshot's records in a backup.
-    pub(super) fn snapshot_bytes(&self) -> Result<u64, String> {
+    pub(super) fn snapshot_bytes(&self) -> Result<u64, SourceError> {
         let bytes = |part: &PartReader| {
-            let pieces = part.piece_count().map_err(|error| cause(&self.lease, error))?;
+            let pieces =
+                part.piece_count().map_err(|error| cause(&self.lease, SourceError::file(error)))?;
             Ok(part.length() + pieces * PIECE_OVERHEAD_BYTES)
         };
         self.parts.values().map(bytes).sum()
@@ -170,8 +184,8 @@ impl DirectorySource {
 }
 
 /// A file that was closed to free its space must not look like a fault of the disk.
-fn cause(lease: &Lease, error: impl ToString) -> String {
-    lease.check().err().unwrap_or_else(|| error.to_string())
+fn cause(lease: &Lease, error: SourceError) -> SourceError {
+    lease.check().err().map_or(error, SourceError::File)
 }
 
 fn idle_time(directory: &Path, survey: &Survey) -> Option<Duration> {
@@ -188,12 +202,14 @@ fn contents(
     warn: fn(&str),
     report: &dyn Fn(&DiskError),
     lease: &Lease,
-) -> Result<Contents, String> {
-    let salvaged = |finding: &str| -> Result<Contents, String> {
-        let survey = Survey::salvaged(directory, lease).map_err(|error| error.finding())??;
+) -> Result<Contents, SourceError> {
+    let salvaged = |finding: &str| -> Result<Contents, SourceError> {
+        let survey = Survey::salvaged(directory, lease)
+            .map_err(|error| SourceError::File(error.finding()))?
+            .map_err(SourceError::File)?;
         let (history, snapshot, finding_of_rest) = examine(survey)?;
         if let Some(reason) = finding_of_rest.unusable {
-            return Err(format!("the snapshot is unusable: {reason}"));
+            return Err(SourceError::File(format!("the snapshot is unusable: {reason}")));
         }
         warn(&format!(
             "{finding}. The backup needs only the snapshot and the entries after it, so this does \
@@ -203,20 +219,20 @@ fn contents(
     };
     let survey = match survey(directory, required, lease)? {
         Ok(survey) => survey,
-        Err(error) if !error.is_in_segment() => return Err(error.to_string()),
+        Err(error) if !error.is_in_segment() => return Err(error.into()),
         Err(damage) if required.is_some() => {
-            lease.check()?;
+            lease.check().map_err(SourceError::File)?;
             report(&damage);
-            return Err(format!(
-                "{damage}; back up another replica, or rescue this one's data directory with -r"
-            ));
+            let advice = "; back up another replica, or rescue this one's data directory with -r";
+            return Err(SourceError::Noted(Box::new(damage.into()), advice.to_owned()));
         }
         Err(damage) => {
             let finding = damage.finding();
             return salvaged(&finding).map_err(|reason| {
+                let reason = reason.to_string();
                 let reason =
                     if reason == finding { reason } else { format!("{finding}; {reason}") };
-                format!("no complete backup is possible: {reason}. Back up another replica")
+                SourceError::Incomplete(format!("{reason}. Back up another replica"))
             });
         }
     };
@@ -229,11 +245,11 @@ fn contents(
     // The loss of an old segment can look like a compaction at a checkpoint after the snapshot.
     let is_gap = required.is_none() && snapshot.is_some() && finding.unusable.is_none();
     let rescued = is_gap.then(|| salvaged("an old segment of the Raft log is missing").ok());
-    rescued.flatten().ok_or_else(|| format!("no complete backup is possible: {problem}"))
+    rescued.flatten().ok_or(SourceError::Incomplete(problem))
 }
 
-fn examine(survey: Survey) -> Result<(History, Option<OpenSnapshot>, Finding), String> {
-    let snapshot = survey.open_snapshot().map_err(|error| error.to_string())?;
+fn examine(survey: Survey) -> Result<(History, Option<OpenSnapshot>, Finding), SourceError> {
+    let snapshot = survey.open_snapshot().map_err(SourceError::file)?;
     let history = History::new(survey)?;
     let finding = history.examine(snapshot.as_ref().map(|(manifest, _)| manifest))?;
     Ok((history, snapshot, finding))
@@ -247,7 +263,7 @@ fn survey(
     directory: &Path,
     mut required: Option<LogIndex>,
     lease: &Lease,
-) -> Result<Result<Survey, DiskError>, String> {
+) -> Result<Result<Survey, DiskError>, SourceError> {
     let mut previous_damage = None;
     for _ in 0..ATTEMPTS_MAX {
         let survey = match Survey::leased(directory, lease) {
@@ -267,7 +283,9 @@ fn survey(
         required.get_or_insert(LogIndex(commit + 1));
         std::thread::sleep(PAUSE);
     }
-    Err("the replica's disk lags behind its commits; back up another replica".to_owned())
+    Err(SourceError::Behind(
+        "the replica's disk lags behind its commits; back up another replica".to_owned(),
+    ))
 }
 
 impl Source for DirectorySource {
@@ -283,7 +301,7 @@ impl Source for DirectorySource {
         self.has_timed_entries
     }
 
-    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, SourceError> {
         let mut entries = self.history.read(after).map_err(|error| cause(&self.lease, error))?;
         entries.retain(|entry| entry.index <= self.holdings.commit.0);
         Ok(entries)
@@ -295,9 +313,10 @@ impl Source for DirectorySource {
         }
     }
 
-    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String> {
+    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, SourceError> {
         let Some(reader) = self.parts.get_mut(&partition) else { return Ok(None) };
-        let piece = reader.next_piece().map_err(|error| cause(&self.lease, error))?;
+        let piece =
+            reader.next_piece().map_err(|error| cause(&self.lease, SourceError::file(error)))?;
         if piece.is_none() {
             self.parts.remove(&partition);
         }

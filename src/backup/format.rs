@@ -26,6 +26,7 @@ use bytes::{Buf, Bytes};
 use raft::eraftpb::Entry;
 use twox_hash::XxHash3_64;
 
+use super::error::ReadError;
 use super::records::{RecordReader, RecordWriter};
 use crate::ids::{LogIndex, PartitionId};
 use crate::types::backup::{decode_entries, encode_entries, Holdings};
@@ -203,7 +204,7 @@ pub struct Reader<R> {
 
 impl<R: Read> Reader<R> {
     /// Reads the header.
-    pub fn new(input: R) -> Result<Self, String> {
+    pub fn new(input: R) -> Result<Self, ReadError> {
         let (mut records, version) = RecordReader::open(input, "backup", 3)?;
         let (kind, mut body) = records.next()?;
         let created_at = body.try_get_u64_le().ok().filter(|_| kind == HEADER);
@@ -226,7 +227,7 @@ impl<R: Read> Reader<R> {
     }
 
     /// `None` means that the whole backup is intact.
-    pub fn next_item(&mut self) -> Result<Option<Item>, String> {
+    pub fn next_item(&mut self) -> Result<Option<Item>, ReadError> {
         let (kind, body) = self.records.next()?;
         let item = match kind {
             ENTRIES | TIMED | PACKED => self.entries(body).map(Some),
@@ -234,7 +235,11 @@ impl<R: Read> Reader<R> {
             END => self.end(&body).map(|()| None),
             _ => Err(format!("a record is of the unknown kind {kind}")),
         };
-        item.map_err(|cause| self.records.damaged(&cause))
+        let item = item.map_err(|cause| self.records.damaged(&cause))?;
+        if item.is_none() {
+            self.records.check_end()?;
+        }
+        Ok(item)
     }
 
     fn entries(&mut self, body: Bytes) -> Result<Item, String> {
@@ -275,11 +280,11 @@ impl<R: Read> Reader<R> {
         if self.summary.last < self.summary.holdings.complete_at() {
             return Err("it ends before the last entry that its snapshot needs".to_owned());
         }
-        self.records.check_end()
+        Ok(())
     }
 }
 
-fn read_name(records: &mut RecordReader<impl Read>) -> Result<Option<ShardName>, String> {
+fn read_name(records: &mut RecordReader<impl Read>) -> Result<Option<ShardName>, ReadError> {
     let (kind, body) = records.next()?;
     let name = str::from_utf8(&body).ok().filter(|_| kind == NAME);
     name.and_then(|it| (!it.is_empty()).then(|| it.parse()).transpose().ok())

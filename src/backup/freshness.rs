@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 
+use super::error::SourceError;
 use super::format::Summary;
 use super::memory::Fetch;
 use crate::ids::LogIndex;
@@ -33,7 +34,7 @@ impl Confirmation {
         [numbers.as_flattened(), self.obstacle.as_bytes()].concat()
     }
 
-    fn decode(mut bytes: Bytes) -> Result<Self, String> {
+    fn decode(mut bytes: Bytes) -> Result<Self, SourceError> {
         Ok(Self {
             lineage: number(&mut bytes)?,
             commit: LogIndex(number(&mut bytes)?),
@@ -43,8 +44,8 @@ impl Confirmation {
     }
 }
 
-fn number(bytes: &mut Bytes) -> Result<u64, String> {
-    bytes.try_get_u64_le().map_err(|_| "the replica's answer is too short".to_owned())
+fn number(bytes: &mut Bytes) -> Result<u64, SourceError> {
+    bytes.try_get_u64_le().map_err(|_| SourceError::replica("the replica's answer is too short"))
 }
 
 /// What a backup of a replica would be if it began now.
@@ -61,7 +62,7 @@ pub enum Freshness {
 impl Freshness {
     /// Has a commit index confirmed, and waits for the replica to reach it. `timeout` counts as at
     /// least [`CONFIRMATION_TIMEOUT`].
-    pub fn wait(fetch: Fetch, timeout: Duration) -> Result<Self, String> {
+    pub fn wait(fetch: Fetch, timeout: Duration) -> Result<Self, SourceError> {
         let request = format!("confirm/{}", number(&mut fetch("confirm")?)?);
         let (began, mut target) = (Instant::now(), None);
         loop {
@@ -93,12 +94,14 @@ impl Freshness {
     }
 
     /// Checks the finished backup, since the replica may have been replaced after the wait.
-    pub fn check(&self, backup: &Summary) -> Result<(), String> {
+    pub fn check(&self, backup: &Summary) -> Result<(), SourceError> {
         match *self {
             Self::Current(lineage, commit)
                 if backup.holdings.lineage != lineage || backup.last < commit =>
             {
-                Err(format!("the backup lacks the committed entry {commit}; try again"))
+                Err(SourceError::Behind(format!(
+                    "the backup lacks the committed entry {commit}; try again"
+                )))
             }
             _ => Ok(()),
         }
@@ -132,15 +135,16 @@ mod tests {
             Ok(Confirmation { lineage: 7, commit, reach, obstacle: String::new() }.encode().into())
         };
         assert_eq!(
-            Freshness::wait(&fetch, Duration::MAX),
-            Ok(Freshness::Current(7, LogIndex(400)))
+            Freshness::wait(&fetch, Duration::MAX).unwrap(),
+            Freshness::Current(7, LogIndex(400))
         );
         assert_eq!(answers.borrow().len(), 0);
     }
 
     #[test]
     fn a_refusal_is_an_error() {
-        let refused = Freshness::wait(&|_| Err("p1 was removed".to_owned()), Duration::MAX);
-        assert_eq!(refused, Err("p1 was removed".to_owned()));
+        let refused =
+            Freshness::wait(&|_| Err(SourceError::replica("p1 was removed")), Duration::MAX);
+        assert_eq!(refused.unwrap_err().to_string(), "p1 was removed");
     }
 }

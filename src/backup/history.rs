@@ -6,6 +6,7 @@ use std::path::Path;
 
 use raft::eraftpb::{Entry, EntryType};
 
+use super::error::SourceError;
 use crate::ids::LogIndex;
 use crate::storage::disk::survey::Survey;
 use crate::storage::snapshot::GapFile;
@@ -35,8 +36,8 @@ pub struct Finding {
 
 impl History {
     /// Opens the gap file as well, if it belongs to this log.
-    pub fn new(survey: Survey) -> Result<Self, String> {
-        let gap_file = survey.open_gap_file().map_err(|error| error.to_string())?;
+    pub fn new(survey: Survey) -> Result<Self, SourceError> {
+        let gap_file = survey.open_gap_file().map_err(SourceError::file)?;
         let mut history = Self { survey, gap_file };
         let belongs = |span: GapSpan| history.survey.includes(span.lineage, span.through);
         if !history.gap_span().is_some_and(belongs) {
@@ -67,12 +68,12 @@ impl History {
     }
 
     /// At least one of the committed entries that follow `after`.
-    pub fn read(&self, after: LogIndex) -> Result<Vec<Entry>, String> {
+    pub fn read(&self, after: LogIndex) -> Result<Vec<Entry>, SourceError> {
         let Some(gap_file) = self.gap_file.as_ref().filter(|_| after < self.log_start()) else {
             let entries = self.survey.read(after.0 + 1, self.commit().0 + 1, BATCH_BYTES);
-            return entries.map_err(|error| error.to_string());
+            return entries.map_err(SourceError::file);
         };
-        let mut entries = gap_file.read(after).map_err(|error| error.to_string())?;
+        let mut entries = gap_file.read(after).map_err(SourceError::file)?;
         entries.retain(|entry| entry.index <= self.log_start().0);
         Ok(entries)
     }
@@ -86,7 +87,7 @@ impl History {
     }
 
     /// Checks that the entries continue the stored `snapshot`, or else begin with the first.
-    pub fn examine(&self, snapshot: Option<&Manifest>) -> Result<Finding, String> {
+    pub fn examine(&self, snapshot: Option<&Manifest>) -> Result<Finding, SourceError> {
         let unusable = snapshot.map(|it| self.objection(it)).transpose()?.flatten();
         if let Some(entry) = snapshot.map(|it| self.discredited_by(it)).transpose()?.flatten() {
             let reason = format!(
@@ -123,13 +124,13 @@ impl History {
     }
 
     /// Whether a committed entry after this one has data of level 7.
-    pub fn has_timed_entries(&self, after: LogIndex) -> Result<bool, String> {
+    pub fn has_timed_entries(&self, after: LogIndex) -> Result<bool, SourceError> {
         let found = self.find_at_level_7(after, |it| needs_watermark_level(&it.data).then_some(()));
         Ok(found?.is_some())
     }
 
     /// The entry of a check that has confirmed other databases than the one in `snapshot`.
-    fn discredited_by(&self, snapshot: &Manifest) -> Result<Option<LogIndex>, String> {
+    fn discredited_by(&self, snapshot: &Manifest) -> Result<Option<LogIndex>, SourceError> {
         let mut history = snapshot.start.checks;
         self.find_at_level_7(snapshot.start.index, |entry| {
             match control(entry).ok()?? {
@@ -149,7 +150,7 @@ impl History {
         &self,
         after: LogIndex,
         mut pick: impl FnMut(&Entry) -> Option<T>,
-    ) -> Result<Option<T>, String> {
+    ) -> Result<Option<T>, SourceError> {
         let mut after = self.entries_after().max(after);
         while self.survey.is_at_watermark_level && after < self.commit() {
             for entry in self.read(after)? {
@@ -162,7 +163,7 @@ impl History {
         Ok(None)
     }
 
-    fn objection(&self, snapshot: &Manifest) -> Result<Option<String>, String> {
+    fn objection(&self, snapshot: &Manifest) -> Result<Option<String>, SourceError> {
         if !self.survey.includes(snapshot.lineage, snapshot.start.last_needed()) {
             return Ok(Some("it belongs to another lineage".to_owned()));
         }
@@ -185,7 +186,7 @@ impl History {
     }
 
     /// The database epoch after the last committed entry.
-    fn final_epoch(&self, snapshot: Option<&Manifest>) -> Result<Epoch, String> {
+    fn final_epoch(&self, snapshot: Option<&Manifest>) -> Result<Epoch, SourceError> {
         let (base, mut epoch) =
             snapshot.map_or_else(Default::default, |it| (it.start.index, it.start.epoch));
         epoch = epoch.max(self.survey.start.as_ref().map_or(epoch, |start| start.epoch));
@@ -211,11 +212,12 @@ pub fn is_compacted_without_snapshot(group_directory: &Path, has_snapshot: bool)
 }
 
 /// The contents of a control entry, or `None` for any other entry.
-pub fn control(entry: &Entry) -> Result<Option<Control>, String> {
+pub fn control(entry: &Entry) -> Result<Option<Control>, SourceError> {
     if entry.entry_type != EntryType::EntryNormal || entry.data.is_empty() {
         return Ok(None);
     }
-    let malformed = |error| format!("entry {} is malformed: {error}", entry.index);
+    let malformed =
+        |error| SourceError::File(format!("entry {} is malformed: {error}", entry.index));
     match Payload::parse(&entry.data).map_err(malformed)? {
         Payload::Control(body) => Control::decode(&body).map(Some).map_err(malformed),
         Payload::Logs { .. } | Payload::Fragment { .. } | Payload::Promise { .. } => Ok(None),

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::error::SourceError;
 use crate::config::{self, members::MemberTable};
 use crate::ids::ProcessId;
 use crate::types::status::Role;
@@ -9,14 +10,20 @@ use crate::types::status::Role;
 const CONSEQUENCE: &str = "so it lacks the logs committed since then; back up a current member";
 
 /// Fails if the running replica `name` has the role of a former member, or another history.
-pub fn check_member(name: &str, role: Option<Role>, is_contradicted: bool) -> Result<(), String> {
+pub fn check_member(
+    name: &str,
+    role: Option<Role>,
+    is_contradicted: bool,
+) -> Result<(), SourceError> {
     if is_contradicted {
-        return Err(format!(
+        return Err(SourceError::Unsuitable(format!(
             "{name} has a history that contradicts the shard's; back up a current member, or rescue \
              this history from its data directory with -r"
-        ));
+        )));
     }
-    exclusion(role).map_or(Ok(()), |reason| Err(format!("{name} {reason}, {CONSEQUENCE}")))
+    exclusion(role).map_or(Ok(()), |reason| {
+        Err(SourceError::Unsuitable(format!("{name} {reason}, {CONSEQUENCE}")))
+    })
 }
 
 fn exclusion(role: Option<Role>) -> Option<&'static str> {
@@ -29,16 +36,22 @@ fn exclusion(role: Option<Role>) -> Option<&'static str> {
 }
 
 /// Fails if the member table in `data_dir` shows that the directory's `owner` was removed.
-pub fn check_directory(data_dir: &Path, owner: ProcessId, warn: fn(&str)) -> Result<(), String> {
+pub fn check_directory(
+    data_dir: &Path,
+    owner: ProcessId,
+    warn: fn(&str),
+) -> Result<(), SourceError> {
     let file = data_dir.join(MemberTable::FILE_NAME);
     if !file.exists() {
         return Ok(());
     }
     match config::load_shard(&[file.display().to_string()], &|_| None) {
-        Ok(saved) if saved.topology.member_table().get(owner).is_none() => Err(format!(
-            "according to {}, this replica was removed from the shard, {CONSEQUENCE}",
-            file.display()
-        )),
+        Ok(saved) if saved.topology.member_table().get(owner).is_none() => {
+            Err(SourceError::Unsuitable(format!(
+                "according to {}, this replica was removed from the shard, {CONSEQUENCE}",
+                file.display()
+            )))
+        }
         Ok(_) => Ok(()),
         // A damaged table must not prevent the rescue of an intact log.
         Err(error) => {

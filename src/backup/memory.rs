@@ -7,6 +7,7 @@ use std::path::Path;
 use bytes::{Buf, Bytes};
 use raft::eraftpb::Entry;
 
+use super::error::SourceError;
 use super::Source;
 use crate::ids::{LogIndex, PartitionId};
 use crate::storage::lease::ScratchFile;
@@ -14,7 +15,7 @@ use crate::types::backup::{decode_entries, Holdings};
 use crate::types::members::ShardName;
 
 /// Sends the request with this path below `/backup/` to the replica, and returns its answer.
-pub type Fetch<'a> = &'a dyn Fn(&str) -> Result<Bytes, String>;
+pub type Fetch<'a> = &'a dyn Fn(&str) -> Result<Bytes, SourceError>;
 
 /// A directory for temporary files, and a function that must allow each write of that many bytes.
 pub type SpoolSpace<'a> = (&'a Path, &'a dyn Fn(u64) -> io::Result<()>);
@@ -30,10 +31,12 @@ pub struct MemorySource<'a> {
 }
 
 impl<'a> MemorySource<'a> {
-    pub fn open(fetch: Fetch<'a>) -> Result<Self, String> {
+    pub fn open(fetch: Fetch<'a>) -> Result<Self, SourceError> {
         let mut answer = fetch("begin")?;
-        let session = answer.try_get_u64_le().map_err(|_| "the replica's answer is too short")?;
-        let holdings = Holdings::decode(answer)?;
+        let session = answer
+            .try_get_u64_le()
+            .map_err(|_| SourceError::replica("the replica's answer is too short"))?;
+        let holdings = Holdings::decode(answer).map_err(SourceError::replica)?;
         // From here on, a failure ends the session.
         let mut source = Self {
             fetch,
@@ -54,8 +57,9 @@ impl<'a> MemorySource<'a> {
         &mut self,
         required: LogIndex,
         (directory, reserve): SpoolSpace,
-    ) -> Result<(), String> {
-        let unwritable = |error| format!("cannot write to {}: {error}", directory.display());
+    ) -> Result<(), SourceError> {
+        let unwritable =
+            |error| SourceError::Spool(format!("cannot write to {}: {error}", directory.display()));
         let created =
             || Spool::create(directory, self.holdings.snapshot_index()).map_err(unwritable);
         let mut spool = self.spool.take().map_or_else(created, Ok)?;
@@ -69,13 +73,13 @@ impl<'a> MemorySource<'a> {
     }
 
     /// Adds the entries through `commit`, which were committed after the session had begun.
-    pub fn extend(&mut self, commit: LogIndex, space: SpoolSpace) -> Result<(), String> {
+    pub fn extend(&mut self, commit: LogIndex, space: SpoolSpace) -> Result<(), SourceError> {
         self.keep_alive();
         self.holdings.commit = commit;
         self.prefetch(commit, space)
     }
 
-    fn fetch_batch(&self, after: LogIndex) -> Result<Bytes, String> {
+    fn fetch_batch(&self, after: LogIndex) -> Result<Bytes, SourceError> {
         self.ask(&format!("entries/{}", after.0))
     }
 
@@ -87,7 +91,7 @@ impl<'a> MemorySource<'a> {
         }
     }
 
-    fn ask(&self, request: &str) -> Result<Bytes, String> {
+    fn ask(&self, request: &str) -> Result<Bytes, SourceError> {
         (self.fetch)(&format!("{}/{request}", self.session))
     }
 }
@@ -105,15 +109,17 @@ impl Source for MemorySource<'_> {
         self.has_timed_entries
     }
 
-    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, SourceError> {
         let Some(batch) = self.spool.as_ref().and_then(|spool| spool.read(after)) else {
             return decode_batch(self.fetch_batch(after)?);
         };
         self.keep_alive();
-        decode_batch(batch.map_err(|error| format!("cannot read a temporary file: {error}"))?)
+        decode_batch(batch.map_err(|error| {
+            SourceError::Spool(format!("cannot read a temporary file: {error}"))
+        })?)
     }
 
-    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String> {
+    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, SourceError> {
         Ok(Some(self.ask(&format!("part/{}", partition.0))?).filter(|piece| !piece.is_empty()))
     }
 }
@@ -125,9 +131,11 @@ impl Drop for MemorySource<'_> {
     }
 }
 
-fn decode_batch(batch: Bytes) -> Result<Vec<Entry>, String> {
-    let entries = decode_entries(batch)?;
-    Some(entries).filter(|it| !it.is_empty()).ok_or_else(|| "the replica sent no entry".into())
+fn decode_batch(batch: Bytes) -> Result<Vec<Entry>, SourceError> {
+    let entries = decode_entries(batch).map_err(SourceError::replica)?;
+    Some(entries)
+        .filter(|it| !it.is_empty())
+        .ok_or_else(|| SourceError::replica("the replica sent no entry"))
 }
 
 /// Encoded batches of entries in a temporary file.

@@ -41,7 +41,7 @@ mod temporary;
 pub use cluster_manifest::ClusterManifest;
 pub use copy::{copy, copy_through, Source};
 pub use directory::DirectorySource;
-pub use error::BackupError;
+pub use error::{BackupError, ReadError, SourceError};
 pub use format::{Item, Reader, Summary};
 pub use freshness::Freshness;
 pub(crate) use freshness::{Confirmation, CONFIRMATION_TIMEOUT};

@@ -57,15 +57,16 @@ pub struct BackupFile {
 
 impl BackupFile {
     /// If the file system requires a name for the unfinished file, `on_partial` is told it first.
-    pub fn create(path: &Path, on_partial: fn(&Path)) -> Result<Self, String> {
+    pub fn create(path: &Path, on_partial: fn(&Path)) -> io::Result<Self> {
         if path.symlink_metadata().is_ok() {
-            return Err(format!(
-                "{} already exists; choose another name for the backup",
-                path.display()
+            return Err(io::Error::new(
+                io::ErrorKind::AlreadyExists,
+                format!("{} already exists; choose another name for the backup", path.display()),
             ));
         }
-        let (file, destination) = Destination::create(path, on_partial)
-            .map_err(|error| format!("cannot create {}: {error}", path.display()))?;
+        let (file, destination) = Destination::create(path, on_partial).map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot create {}: {error}", path.display()))
+        })?;
         Ok(Self { file, destination, bytes: 0, synced_bytes: 0 })
     }
 

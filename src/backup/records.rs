@@ -13,6 +13,8 @@ use std::io::{self, ErrorKind, Read, Write};
 use bytes::{Buf, Bytes};
 use twox_hash::XxHash3_64;
 
+use super::error::ReadError;
+
 /// A piece of a snapshot has at most 16 MiB, and a batch of entries less.
 const BODY_BYTES_MAX: usize = 32 << 20;
 
@@ -63,26 +65,24 @@ pub(super) struct RecordReader<R> {
 
 impl<R: Read> RecordReader<R> {
     /// Reads the line `mako-raft NOUN VERSION`, and returns the version.
-    pub fn open(mut input: R, noun: &'static str, latest: u8) -> Result<(Self, u8), String> {
+    pub fn open(mut input: R, noun: &'static str, latest: u8) -> Result<(Self, u8), ReadError> {
         let (magic, mut line) = (format!("mako-raft {noun} "), Vec::new());
         let length = magic.len() as u64 + 2;
-        input.by_ref().take(length).read_to_end(&mut line).map_err(|error| error.to_string())?;
+        input.by_ref().take(length).read_to_end(&mut line)?;
         let is_known = |digit: &u8| (b'1'..=b'0' + latest).contains(digit);
         match line.strip_prefix(magic.as_bytes()) {
             Some([digit, b'\n']) if is_known(digit) => Ok((
                 Self { input, noun, checksum: 0, offset: 0, next_offset: length },
                 digit - b'0',
             )),
-            Some([digit, b'\r']) if is_known(digit) => {
-                Err("its line endings were converted; copy it as a binary file".into())
-            }
-            Some([_, _]) => Err(format!("it is damaged, or is the {noun} of a later version")),
-            _ if line.is_empty() => Err("it is empty".into()),
-            _ => Err(format!("it is not a mako-raft {noun}; if it is compressed, decompress it")),
+            Some([digit, b'\r']) if is_known(digit) => Err(ReadError::LineEndings),
+            Some([_, _]) => Err(ReadError::LaterVersion(noun)),
+            _ if line.is_empty() => Err(ReadError::Empty),
+            _ => Err(ReadError::OtherKind(noun)),
         }
     }
 
-    pub fn next(&mut self) -> Result<(u8, Bytes), String> {
+    pub fn next(&mut self) -> Result<(u8, Bytes), ReadError> {
         self.offset = self.next_offset;
         let (mut head, mut found) = ([0; 5], [0; 8]);
         self.read(&mut head)?;
@@ -101,22 +101,22 @@ impl<R: Read> RecordReader<R> {
     }
 
     /// Fails unless the input ends after the last record.
-    pub fn check_end(&mut self) -> Result<(), String> {
-        match self.input.read(&mut [0]).map_err(|error| error.to_string())? {
+    pub fn check_end(&mut self) -> Result<(), ReadError> {
+        match self.input.read(&mut [0])? {
             0 => Ok(()),
-            _ => Err("more bytes follow its end".to_owned()),
+            _ => Err(self.damaged("more bytes follow its end")),
         }
     }
 
-    fn read(&mut self, bytes: &mut [u8]) -> Result<(), String> {
+    fn read(&mut self, bytes: &mut [u8]) -> Result<(), ReadError> {
         self.next_offset += bytes.len() as u64;
         self.input.read_exact(bytes).map_err(|error| match error.kind() {
             ErrorKind::UnexpectedEof => self.damaged("it is truncated"),
-            _ => format!("cannot read the {}: {error}", self.noun),
+            _ => error.into(),
         })
     }
 
-    pub fn damaged(&self, cause: &str) -> String {
-        format!("the {} is damaged at byte {}: {cause}", self.noun, self.offset)
+    pub fn damaged(&self, cause: &str) -> ReadError {
+        ReadError::Damaged { noun: self.noun, offset: self.offset, cause: cause.to_owned() }
     }
 }

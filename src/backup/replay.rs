@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use raft::eraftpb::Entry;
 
 use super::archive::{BackupName, Chain, Damage, IncrementName, IncrementReader};
+use super::error::ReadError;
 use super::format::{Item, Reader, Summary};
 use super::position::Position;
 use crate::ids::LogIndex;
 
-type NextItem<'a> = Box<dyn FnMut() -> Result<Option<Item>, String> + 'a>;
+type NextItem<'a> = Box<dyn FnMut() -> Result<Option<Item>, ReadError> + 'a>;
 
 /// Yields the same items as one backup that ends at that entry.
 pub struct Replay<'a> {
@@ -38,7 +39,7 @@ impl<'a> Replay<'a> {
                 "a restore cannot stop at entry {end}, because the earliest complete state here is \
                  that at entry {first}; use an older backup"
             );
-            return Err(Damage { path: file, cause });
+            return Err(Damage::unfit(file, cause));
         }
         let backup: NextItem<'a> = Box::new(move || backup.next_item());
         Ok(Self { backup: Some(backup), increments: None, increment: None, file, summary, end })
@@ -75,7 +76,7 @@ impl<'a> Replay<'a> {
         self.read().map_err(|cause| Damage { path: self.file.clone(), cause })
     }
 
-    fn read(&mut self) -> Result<Option<Item>, String> {
+    fn read(&mut self) -> Result<Option<Item>, ReadError> {
         loop {
             let mut entries = match self.backup.as_mut().map(|next| next()).transpose()? {
                 Some(Some(Item::Entries(entries))) => entries,
@@ -90,13 +91,13 @@ impl<'a> Replay<'a> {
             let wanted = self.summary.last.0 + 1..=self.end.map_or(u64::MAX, |end| end.0);
             entries.retain(|entry| wanted.contains(&entry.index));
             if !entries.is_empty() {
-                self.summary.count(&entries)?;
+                self.summary.count(&entries).map_err(ReadError::Unfit)?;
                 return Ok(Some(Item::Entries(entries)));
             }
         }
     }
 
-    fn read_increment(&mut self) -> Result<Vec<Entry>, String> {
+    fn read_increment(&mut self) -> Result<Vec<Entry>, ReadError> {
         loop {
             if let Some(entries) =
                 self.increment.as_mut().map_or(Ok(None), |it| it.next_entries())?
@@ -106,7 +107,7 @@ impl<'a> Replay<'a> {
             let last = self.summary.last;
             let next = self.increments.as_mut().and_then(|(chain, it)| Some((chain, it.next()?)));
             let (chain, name) = (next.filter(|(_, name)| name.after <= last))
-                .ok_or_else(|| format!("it ends at entry {last}"))?;
+                .ok_or_else(|| ReadError::Unfit(format!("it ends at entry {last}")))?;
             self.file = chain.file(&name);
             self.increment = Some(chain.open_increment(&name).map_err(|damage| damage.cause)?);
         }

@@ -7,6 +7,7 @@
 
 use raft::eraftpb::{ConfState, Entry, EntryType};
 
+use super::error::{ReadError, SourceError};
 use super::history::control;
 use crate::ids::{Level, LogIndex, PartitionId, Slot, Term};
 use crate::types::cluster::{ClusterEntry, Opening, Place};
@@ -26,18 +27,17 @@ pub fn strip_entry(
     entry: &mut Entry,
     snapshot: Option<&Manifest>,
     epoch: &mut Epoch,
-) -> Result<(), String> {
+) -> Result<(), SourceError> {
     if entry.entry_type != EntryType::EntryNormal {
         *entry = Entry { index: entry.index, term: entry.term, ..Entry::default() };
     }
     let Some(control) = control(entry)?.filter(|it| !is_data(it)) else { return Ok(()) };
     let next = control.epoch_after(LogIndex(entry.index), *epoch);
     if next != *epoch && !snapshot.is_some_and(|it| it.is_valid_in(next)) {
-        return Err(format!(
-            "no complete backup is possible: a database was adopted at entry {}, and this \
-             replica does not have its snapshot yet",
+        return Err(SourceError::Incomplete(format!(
+            "a database was adopted at entry {}, and this replica does not have its snapshot yet",
             next.entry
-        ));
+        )));
     }
     *epoch = next;
     entry.data.clear();
@@ -50,19 +50,23 @@ pub fn is_adoption(entry: &Entry) -> bool {
 }
 
 /// Refuses an entry that a backup for a shard with these `partitions` cannot contain.
-pub fn check_restored_entry(entry: &Entry, partitions: &[PartitionId]) -> Result<(), String> {
+pub fn check_restored_entry(entry: &Entry, partitions: &[PartitionId]) -> Result<(), ReadError> {
     if entry.data.is_empty() {
         return Ok(());
     }
-    match Payload::parse(&entry.data).map_err(|error| error.to_string())? {
+    match Payload::parse(&entry.data).map_err(|error| ReadError::Unfit(error.to_string()))? {
         Payload::Logs { partition, .. }
         | Payload::Fragment { partition, .. }
         | Payload::Promise { partition, .. } => {
             let is_known = partitions.binary_search(&partition).is_ok();
-            is_known.then_some(()).ok_or_else(|| format!("the shard has no partition {partition}"))
+            is_known
+                .then_some(())
+                .ok_or_else(|| ReadError::Unfit(format!("the shard has no partition {partition}")))
         }
         Payload::Control(body) if Control::decode(&body).is_ok_and(|it| is_data(&it)) => Ok(()),
-        Payload::Control(_) => Err("a backup cannot contain this control entry".to_owned()),
+        Payload::Control(_) => {
+            Err(ReadError::Unfit("a backup cannot contain this control entry".to_owned()))
+        }
     }
 }
 

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::copy::{copy, copy_through, missing_snapshot, Source};
+use super::copy::{copy, copy_through, Source};
 use super::directory::DirectorySource;
-use super::error::BackupError;
+use super::error::{BackupError, SourceError};
 use super::format::Summary;
 use super::memory::{Fetch, MemorySource, SpoolSpace};
 use super::output::Output;
@@ -21,11 +21,15 @@ use crate::types::backup::Holdings;
 /// What a backup needs from a running replica.
 pub trait RunningReplica {
     /// The answer to the request with this path below `/backup/`.
-    fn fetch(&self, request: &str) -> Result<Bytes, String>;
+    fn fetch(&self, request: &str) -> Result<Bytes, SourceError>;
     /// Returns once the replica has stored a new snapshot.
-    fn take_snapshot(&self) -> Result<(), String>;
+    fn take_snapshot(&self) -> Result<(), SourceError>;
     /// Opens its data directory, which must have the entries through `required`.
-    fn open_directory(&self, path: &Path, required: LogIndex) -> Result<DirectorySource, String>;
+    fn open_directory(
+        &self,
+        path: &Path,
+        required: LogIndex,
+    ) -> Result<DirectorySource, SourceError>;
 }
 
 /// The backup includes every log that the replica had delivered before this call.
@@ -50,7 +54,7 @@ pub fn from_replica(
 pub fn from_memory_through(
     replica: &dyn RunningReplica,
     epoch: u64,
-    has_opened: &dyn Fn() -> Result<bool, String>,
+    has_opened: &dyn Fn() -> Result<bool, SourceError>,
     space: SpoolSpace,
     output: impl Write,
 ) -> Result<Summary, BackupError> {
@@ -70,7 +74,7 @@ pub fn from_memory_through(
 pub fn open_complete(
     replica: &dyn RunningReplica,
     data_dir: &Path,
-) -> Result<DirectorySource, String> {
+) -> Result<DirectorySource, SourceError> {
     let before = holdings(replica)?;
     if before.snapshot.is_some() || !before.lacks_snapshot() {
         let opened = open_directory(replica, data_dir, &before);
@@ -83,14 +87,17 @@ pub fn open_complete(
     if let Err(refusal) = replica.take_snapshot() {
         // Only the directory tells whether it has a snapshot that must not be used, and why.
         let failure = open_directory(replica, data_dir, &before).err();
-        let cause = failure.unwrap_or_else(|| missing_snapshot(before.entries_after));
-        return Err(format!("{cause}\nA new snapshot was not taken: {refusal}"));
+        let cause = failure.unwrap_or(SourceError::NoSnapshot(before.entries_after));
+        return Err(SourceError::Noted(
+            Box::new(cause),
+            format!("\nA new snapshot was not taken: {refusal}"),
+        ));
     }
     open_directory(replica, data_dir, &holdings(replica)?)
 }
 
 /// Takes the snapshot that a backup needs, if the replica lacks it.
-pub fn ensure_snapshot(replica: &dyn RunningReplica) -> Result<(), String> {
+pub fn ensure_snapshot(replica: &dyn RunningReplica) -> Result<(), SourceError> {
     match holdings(replica)?.lacks_snapshot() {
         true => replica.take_snapshot(),
         false => Ok(()),
@@ -101,19 +108,19 @@ fn open_directory(
     replica: &dyn RunningReplica,
     data_dir: &Path,
     before: &Holdings,
-) -> Result<DirectorySource, String> {
+) -> Result<DirectorySource, SourceError> {
     let source = replica.open_directory(data_dir, before.commit)?;
     if source.holdings().lineage != before.lineage {
         let path = data_dir.display();
-        return Err(format!(
+        return Err(SourceError::Unsuitable(format!(
             "its {path} is not the directory that this command sees at that path; use -r"
-        ));
+        )));
     }
     Ok(source)
 }
 
-fn holdings(replica: &dyn RunningReplica) -> Result<Holdings, String> {
-    Ok(Holdings::decode(replica.fetch("holdings")?)?)
+fn holdings(replica: &dyn RunningReplica) -> Result<Holdings, SourceError> {
+    Holdings::decode(replica.fetch("holdings")?).map_err(SourceError::replica)
 }
 
 /// A save disturbs a host, so a new snapshot is taken only if the entries after the stored one are
@@ -152,7 +159,7 @@ fn from_memory(
         Some(Err(_)) | None => attempt(output),
     };
     match result {
-        Err(BackupError::Source(cause)) => Err(BackupError::Source(cause + &notes)),
+        Err(BackupError::Source(cause)) => Err(SourceError::Noted(Box::new(cause), notes).into()),
         result => result,
     }
 }
@@ -162,12 +169,14 @@ fn prefetched<'a>(
     fetch: Fetch<'a>,
     required: LogIndex,
     settings: &Settings,
-) -> Result<MemorySource<'a>, String> {
+) -> Result<MemorySource<'a>, SourceError> {
     let mut source = MemorySource::open(fetch)?;
     let required = required.max(source.holdings().complete_at());
     if source.holdings().snapshot_index() < required {
         if settings.spill_bytes == 0 {
-            return Err("raft.spill_bytes is 0; back up to a file instead".to_owned());
+            return Err(SourceError::Spool(
+                "raft.spill_bytes is 0; back up to a file instead".to_owned(),
+            ));
         }
         source.prefetch(required, (&scratch_directory(settings)?, &|_| Ok(())))?;
     }
@@ -175,9 +184,9 @@ fn prefetched<'a>(
 }
 
 /// Where a backup creates temporary files. If `raft.spill_dir` is missing, the first one restores it.
-pub fn scratch_directory(settings: &Settings) -> Result<PathBuf, String> {
+pub fn scratch_directory(settings: &Settings) -> Result<PathBuf, SourceError> {
     match settings.spill_dir.as_deref() {
         Some(directory) if !directory.exists() => Ok(directory.into()),
-        configured => spill_directory(configured),
+        configured => spill_directory(configured).map_err(SourceError::Spool),
     }
 }

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 
 use super::copy::{Copier, Source};
 use super::directory::DirectorySource;
+use super::error::{BackupError, SourceError};
 
 /// Holds one record in memory.
 pub struct DirectoryStream {
@@ -15,7 +16,7 @@ pub struct DirectoryStream {
 
 impl DirectoryStream {
     /// For a cluster `epoch`, the backup ends at its opening.
-    pub fn new(mut source: DirectorySource, epoch: Option<u64>) -> Result<Self, String> {
+    pub fn new(mut source: DirectorySource, epoch: Option<u64>) -> Result<Self, BackupError> {
         let commit = source.holdings().commit;
         let copier = Copier::new(&mut source, commit, epoch, VecDeque::new())?;
         Ok(Self { source, copier, has_ended: false })
@@ -28,11 +29,11 @@ impl DirectoryStream {
 
     /// Its length, for which the entries are read, but not the snapshot. An error from `proceed`
     /// ends that. Call it before the first read.
-    pub fn measure(&self, proceed: impl Fn() -> Result<(), String>) -> Result<u64, String> {
+    pub fn measure(&self, proceed: impl Fn() -> Result<(), String>) -> Result<u64, BackupError> {
         let (mut source, mut copier) = (self.source.share_entries(), self.copier.clone());
         let (mut bytes, mut has_ended) = (self.source.snapshot_bytes()?, false);
         while !has_ended {
-            proceed()?;
+            proceed().map_err(SourceError::Replica)?;
             has_ended = copier.step(&mut source)?.is_some();
             bytes += copier.output_mut().len() as u64;
             copier.output_mut().clear();
@@ -44,7 +45,7 @@ impl DirectoryStream {
 impl Read for DirectoryStream {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         while self.copier.output_mut().is_empty() && !self.has_ended {
-            let step = self.copier.step(&mut self.source).map_err(String::from);
+            let step = self.copier.step(&mut self.source);
             self.has_ended = step.map_err(io::Error::other)?.is_some();
         }
         self.copier.output_mut().read(bytes)

@@ -64,13 +64,15 @@ impl Source for Mock {
         &self.holdings
     }
 
-    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, SourceError> {
         let data = encode_control(Origin { process: ProcessId(0), run: RunId(1) }, &self.control);
         let entry = Entry { index: after.0 + 1, term: 2, data, ..Entry::default() };
-        (after.0 < self.readable_through).then(|| vec![entry]).ok_or("compacted".into())
+        (after.0 < self.readable_through)
+            .then(|| vec![entry])
+            .ok_or(SourceError::replica("compacted"))
     }
 
-    fn piece(&mut self, _: PartitionId) -> Result<Option<Bytes>, String> {
+    fn piece(&mut self, _: PartitionId) -> Result<Option<Bytes>, SourceError> {
         Ok(self.pieces.pop_front())
     }
 }
@@ -82,8 +84,8 @@ fn back_up(mut source: Mock, required: u64) -> Result<Vec<u8>, String> {
 
 /// The last entry of an intact backup.
 fn read(bytes: &[u8]) -> Result<u64, String> {
-    let mut reader = Reader::new(bytes)?;
-    while let Some(item) = reader.next_item()? {
+    let mut reader = Reader::new(bytes).map_err(|it| it.to_string())?;
+    while let Some(item) = reader.next_item().map_err(|it| it.to_string())? {
         if let Item::Entries(entries) = item {
             assert!(entries.iter().all(|entry| entry.data.is_empty()), "a control entry is left");
         }
@@ -162,7 +164,7 @@ fn only_a_backup_with_data_of_level_7_has_version_2() {
         let item = Reader::new(&bytes[..]).unwrap().next_item().unwrap();
         let Some(Item::Entries(entries)) = item else { panic!("no entries") };
         assert_eq!(!entries[0].data.is_empty(), keeps_entries);
-        assert_eq!(check_restored_entry(&entries[0], &[PART]), Ok(()));
+        check_restored_entry(&entries[0], &[PART]).unwrap();
     }
 }
 

@@ -599,7 +599,8 @@ impl Shard {
     /// a current member, cannot supply a complete backup in time or needs the disk space that the
     /// backup holds, and [`Error::Io`] if the file exists or cannot be written.
     pub fn backup(&self, path: impl AsRef<Path>, timeout: Duration) -> Result<u64, Error> {
-        let mut file = BackupFile::create(path.as_ref(), |_| ()).map_err(Error::Io)?;
+        let mut file =
+            BackupFile::create(path.as_ref(), |_| ()).map_err(|it| Error::Io(it.to_string()))?;
         self.write_backup(&mut file, timeout)
     }
 

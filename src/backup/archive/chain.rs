@@ -8,10 +8,13 @@ use std::path::{Path, PathBuf};
 
 use super::increment::IncrementReader;
 use super::names::{BackupName, ChainName, FileName, IncrementName};
-use crate::backup::Reader;
+use crate::backup::{ReadError, Reader};
 use crate::sys::descriptors;
 
-const FOREIGN: &str = "its contents do not match its name, so it is from another archive or chain";
+fn foreign() -> ReadError {
+    let cause = "its contents do not match its name, so it is from another archive or chain";
+    ReadError::Unfit(cause.to_owned())
+}
 
 /// A file or directory that cannot be used.
 #[derive(Debug)]
@@ -19,7 +22,7 @@ pub struct Damage {
     /// The file.
     pub path: PathBuf,
     /// What is wrong with it.
-    pub cause: String,
+    pub cause: ReadError,
 }
 
 impl fmt::Display for Damage {
@@ -27,6 +30,15 @@ impl fmt::Display for Damage {
         write!(f, "{}: {}", self.path.display(), self.cause)
     }
 }
+
+impl Damage {
+    /// For a file that can be read, but does not have what is needed.
+    pub fn unfit(path: PathBuf, cause: impl Into<String>) -> Self {
+        Self { path, cause: ReadError::Unfit(cause.into()) }
+    }
+}
+
+impl std::error::Error for Damage {}
 
 impl From<Damage> for String {
     fn from(damage: Damage) -> Self {
@@ -89,7 +101,7 @@ impl Chain {
             let reader = IncrementReader::new(file)?;
             let header = reader.header();
             let is_ours = IncrementName::of(header) == *name && header.lineage == self.name.lineage;
-            Ok(is_ours.then_some(reader).ok_or(FOREIGN)?)
+            is_ours.then_some(reader).ok_or_else(foreign)
         })
     }
 
@@ -104,7 +116,7 @@ impl Chain {
             let reader = Reader::new(file)?;
             let summary = reader.summary();
             let found = (summary.holdings.lineage, summary.first_point());
-            Ok((found == (self.name.lineage, name.first)).then_some(reader).ok_or(FOREIGN)?)
+            (found == (self.name.lineage, name.first)).then_some(reader).ok_or_else(foreign)
         })
     }
 
@@ -113,7 +125,7 @@ impl Chain {
         let mut reader = self.open_backup(name)?;
         while reader.next_item().map_err(|cause| self.damage(name, cause))?.is_some() {}
         if reader.summary().last != name.last {
-            return Err(self.damage(name, FOREIGN.to_owned()));
+            return Err(self.damage(name, foreign()));
         }
         Ok(())
     }
@@ -129,20 +141,19 @@ impl Chain {
     fn open<T>(
         &self,
         name: &dyn fmt::Display,
-        read: impl FnOnce(BufReader<File>) -> Result<T, String>,
+        read: impl FnOnce(BufReader<File>) -> Result<T, ReadError>,
     ) -> Result<T, Damage> {
-        let file = descriptors::open_file(self.file(name)).map_err(|error| error.to_string());
+        let file = descriptors::open_file(self.file(name)).map_err(ReadError::Io);
         file.map(BufReader::new).and_then(read).map_err(|cause| self.damage(name, cause))
     }
 
-    fn damage(&self, name: &dyn fmt::Display, cause: String) -> Damage {
+    fn damage(&self, name: &dyn fmt::Display, cause: ReadError) -> Damage {
         Damage { path: self.file(name), cause }
     }
 }
 
 fn for_each_name(directory: &Path, visit: &mut dyn FnMut(&OsStr)) -> Result<(), Damage> {
-    let failed =
-        |error| Damage { path: directory.to_owned(), cause: format!("cannot list it: {error}") };
+    let failed = |error| Damage { path: directory.to_owned(), cause: ReadError::Io(error) };
     for entry in descriptors::read_dir(directory).map_err(failed)? {
         visit(&entry.map_err(failed)?.file_name());
     }

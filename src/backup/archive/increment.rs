@@ -16,6 +16,7 @@ use raft::eraftpb::Entry;
 
 use crate::backup::format::NUMBER_MAX;
 use crate::backup::records::{RecordReader, RecordWriter};
+use crate::backup::ReadError;
 use crate::ids::LogIndex;
 use crate::types::backup::{decode_entries, encode_entries};
 use crate::types::checksum::xxh3;
@@ -133,7 +134,7 @@ pub struct IncrementReader<R> {
 
 impl<R: Read> IncrementReader<R> {
     /// Reads the header.
-    pub fn new(input: R) -> Result<Self, String> {
+    pub fn new(input: R) -> Result<Self, ReadError> {
         let (mut records, _) = RecordReader::open(input, "increment", 1)?;
         let (kind, body) = records.next()?;
         let header = IncrementHeader::decode(body).filter(|_| kind == HEADER);
@@ -147,17 +148,21 @@ impl<R: Read> IncrementReader<R> {
     }
 
     /// `None` means that the whole increment is intact.
-    pub fn next_entries(&mut self) -> Result<Option<Vec<Entry>>, String> {
+    pub fn next_entries(&mut self) -> Result<Option<Vec<Entry>>, ReadError> {
         let item = match self.records.next()? {
             (ENTRIES, body) => self.entries(body).map(Some),
             (END, body) => self.end(body).map(|()| None),
             (kind, _) => Err(format!("a record is of the unknown kind {kind}")),
         };
-        item.map_err(|cause| self.records.damaged(&cause))
+        let item = item.map_err(|cause| self.records.damaged(&cause))?;
+        if item.is_none() {
+            self.records.check_end()?;
+        }
+        Ok(item)
     }
 
     /// Reads the rest, and returns the hash of the last entry.
-    pub fn finish(mut self) -> Result<u64, String> {
+    pub fn finish(mut self) -> Result<u64, ReadError> {
         while self.next_entries()?.is_some() {}
         Ok(self.hash)
     }
@@ -183,7 +188,7 @@ impl<R: Read> IncrementReader<R> {
             return Err("its entries do not end at its last confirmation".to_owned());
         }
         self.hash = body.try_get_u64_le().map_err(|_| "its last record is too short")?;
-        self.records.check_end()
+        Ok(())
     }
 }
 
@@ -213,7 +218,7 @@ mod tests {
         file
     }
 
-    fn read(file: &[u8]) -> Result<u64, String> {
+    fn read(file: &[u8]) -> Result<u64, ReadError> {
         IncrementReader::new(file)?.finish()
     }
 
@@ -221,7 +226,7 @@ mod tests {
     fn every_truncation_and_every_changed_byte_is_noticed() {
         let file = written(&header(), &[11, 12]);
         assert_eq!(IncrementReader::new(&file[..]).unwrap().header(), &header());
-        assert_eq!(read(&file), Ok(99));
+        assert_eq!(read(&file).unwrap(), 99);
         for at in 0..file.len() {
             let mut changed = file.clone();
             changed[at] ^= 1;
@@ -237,7 +242,7 @@ mod tests {
         let reversed = header().commits.into_iter().rev().collect();
         for commits in [Vec::new(), reversed] {
             let file = written(&IncrementHeader { commits, ..header() }, &[]);
-            assert!(read(&file).unwrap_err().contains("no valid header"));
+            assert!(read(&file).unwrap_err().to_string().contains("no valid header"));
         }
     }
 }

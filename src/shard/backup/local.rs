@@ -10,7 +10,9 @@ use bytes::Bytes;
 use rustix::process::{getrlimit, Resource};
 
 use super::{ask, Backups};
-use crate::backup::{self, BackupError, DirectorySource, Freshness, Output, RunningReplica};
+use crate::backup::{
+    self, BackupError, DirectorySource, Freshness, Output, RunningReplica, SourceError,
+};
 use crate::ids::LogIndex;
 use crate::shard::{Error, Instance};
 use crate::storage::disk::DiskError;
@@ -31,13 +33,14 @@ pub(in crate::shard) fn write(
         ));
     }
     let replica = Local::new(instance, snapshot);
-    let freshness = Freshness::wait(&|it| replica.fetch(it), timeout).map_err(Error::Refused)?;
+    let freshness =
+        Freshness::wait(&|it| replica.fetch(it), timeout).map_err(|it| error(it.into()))?;
     if let Freshness::Behind(reason) = freshness {
         return Err(Error::Refused(reason));
     }
     let summary =
         backup::from_replica(&replica, &instance.live.get().settings, output).map_err(error)?;
-    freshness.check(&summary).map_err(Error::Refused)?;
+    freshness.check(&summary).map_err(|it| error(it.into()))?;
     output.commit().map_err(|cause| error(cause.into()))?;
     if let Some(doubt) = freshness.doubt() {
         return Err(Error::Unavailable(format!(
@@ -50,7 +53,7 @@ pub(in crate::shard) fn write(
 
 fn error(cause: BackupError) -> Error {
     match cause {
-        BackupError::Source(reason) => Error::Refused(reason),
+        BackupError::Source(_) => Error::Refused(cause.into()),
         BackupError::Output(_) => Error::Io(cause.into()),
     }
 }
@@ -68,18 +71,26 @@ impl<'a> Local<'a> {
 }
 
 impl RunningReplica for Local<'_> {
-    fn fetch(&self, request: &str) -> Result<Bytes, String> {
-        self.sessions.borrow_mut().answer(request, self.instance).map(Bytes::from)
+    fn fetch(&self, request: &str) -> Result<Bytes, SourceError> {
+        self.sessions
+            .borrow_mut()
+            .answer(request, self.instance)
+            .map(Bytes::from)
+            .map_err(SourceError::Replica)
     }
 
-    fn take_snapshot(&self) -> Result<(), String> {
-        (self.snapshot)().map(drop).map_err(|error| error.to_string())
+    fn take_snapshot(&self) -> Result<(), SourceError> {
+        (self.snapshot)().map(drop).map_err(SourceError::replica)
     }
 
-    fn open_directory(&self, path: &Path, required: LogIndex) -> Result<DirectorySource, String> {
-        check_descriptors(path)?;
-        let required =
-            required.max(ask(&self.instance.runtime, |it| it.backup_reach())?.unwrap_or_default());
+    fn open_directory(
+        &self,
+        path: &Path,
+        required: LogIndex,
+    ) -> Result<DirectorySource, SourceError> {
+        check_descriptors(path).map_err(SourceError::Replica)?;
+        let reach = ask(&self.instance.runtime, |it| it.backup_reach());
+        let required = required.max(reach.map_err(SourceError::Replica)?.unwrap_or_default());
         let room_left = self.instance.runtime.room_left();
         let report =
             |error: &DiskError| room_left.iter().for_each(|it| it.report_read_error(error));

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::io::{self, Write};
 use std::path::Path;
 
-use crate::backup::{self, BackupError, RunningReplica};
+use crate::backup::{self, BackupError, RunningReplica, SourceError};
 use crate::config::Settings;
 use crate::storage::lease::ScratchFile;
 
@@ -35,7 +35,7 @@ pub(super) fn write(
         Some(epoch) => backup::from_memory_through(
             replica,
             epoch,
-            has_opened,
+            &|| has_opened().map_err(SourceError::Replica),
             (directory, &reserve),
             &mut output,
         ),
@@ -44,7 +44,7 @@ pub(super) fn write(
     match written {
         Ok(_) => Ok(output.file),
         Err(BackupError::Output(error)) => Err(unwritable(error)),
-        Err(BackupError::Source(cause)) => Err(cause),
+        Err(BackupError::Source(cause)) => Err(cause.into()),
     }
 }
 

@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use mako_raft::backup::{
-    copy, is_compacted_without_snapshot, DirectorySource, Finding, History, Source as _,
+    copy, is_compacted_without_snapshot, BackupError, DirectorySource, Finding, History,
+    Source as _,
 };
 use mako_raft::config::members::verify_directory;
 use mako_raft::helper::status::human_size;
@@ -87,10 +88,12 @@ fn rescue(directory: &Path) -> Option<String> {
         return None;
     }
     crate::backup::raise_file_limit();
-    let trial = DirectorySource::open(data_dir, None, |_| ()).and_then(|mut source| {
-        let commit = source.holdings().commit;
-        Ok(copy(&mut source, commit, std::io::sink())?)
-    });
+    let trial = DirectorySource::open(data_dir, None, |_| ()).map_err(BackupError::from).and_then(
+        |mut source| {
+            let commit = source.holdings().commit;
+            copy(&mut source, commit, std::io::sink())
+        },
+    );
     Some(match trial {
         Ok(summary) => format!(
             "The data through entry {} can be rescued. If no other replica has it, run `mako-raft \

@@ -36,6 +36,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Parser;
 
+use mako_raft::backup::SourceError;
+
 use arguments::{Arguments, Command, Config};
 
 /// Why a command has not done what it is there for.
@@ -82,6 +84,12 @@ impl Unfinished {
             Self::Diverged(_) => Self::Diverged(text),
             Self::Split(_) => Self::Split(text),
         }
+    }
+}
+
+impl From<SourceError> for Unfinished {
+    fn from(error: SourceError) -> Self {
+        Self::Failed(error.to_string())
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use mako_raft::backup::{self, Item, Position, Reader, Replay, Source};
+use mako_raft::backup::{self, Item, Position, Reader, Replay, Source, SourceError};
 use mako_raft::ids::{LogIndex, MemberId, PartitionId, RunId};
 use mako_raft::replica::control::Control;
 use mako_raft::replica::lineage::{Lineage, Member};
@@ -44,21 +44,20 @@ impl Source for ProcessSource<'_> {
         &self.holdings
     }
 
-    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
-        self.process.replica.committed_entries(self.holdings.lineage, after)
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, SourceError> {
+        self.process
+            .replica
+            .committed_entries(self.holdings.lineage, after)
+            .map_err(SourceError::Replica)
     }
 
-    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String> {
+    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, SourceError> {
         if !self.finished_parts.insert(partition) {
             return Ok(None);
         }
         let id = self.holdings.snapshot.as_ref().expect("only a snapshot has parts").id();
         Ok(Some(
-            self.process
-                .applier
-                .read_part(id, partition)
-                .map_err(|error| error.to_string())?
-                .into(),
+            self.process.applier.read_part(id, partition).map_err(SourceError::replica)?.into(),
         ))
     }
 }
@@ -147,14 +146,17 @@ impl Backup {
     fn write(&self, machine: MachineId, me: Member, cx: &mut Context) -> Result<Disk, String> {
         let mut reader = self.replay();
         let (mut entries, mut pieces) = (Vec::new(), Vec::new());
-        while let Some(item) = reader.next_item()? {
+        while let Some(item) = reader.next_item().map_err(|it| it.to_string())? {
             match item {
                 Item::Entries(batch) => entries.extend(batch),
                 Item::Piece(partition, bytes) => pieces.push((partition, bytes)),
             }
         }
         let (partitions, random) = (cx.plan.partition_ids(), &mut cx.random);
-        entries.iter().try_for_each(|entry| backup::check_restored_entry(entry, &partitions))?;
+        entries
+            .iter()
+            .try_for_each(|entry| backup::check_restored_entry(entry, &partitions))
+            .map_err(|it| it.to_string())?;
         cx.coverage.count_if(has_takeover_after_logs(&entries), Count::RestoredTakeover);
 
         let snapshot = reader.summary().holdings.snapshot.as_ref();

@@ -168,7 +168,7 @@ fn shard_path(archive: &Path, shard: u16) -> PathBuf {
 /// The outer error means that this version must not use the archive, and the inner one damage.
 fn read_marker(archive: &Path) -> Result<Result<Subject, Damage>, Error> {
     let (path, mut text) = (archive.join(MARKER), String::new());
-    let damaged = |cause: &str| Ok(Err(Damage { path: path.clone(), cause: cause.to_owned() }));
+    let damaged = |cause: &str| Ok(Err(Damage::unfit(path.clone(), cause)));
     match File::open(&path).and_then(|it| it.take(MARKER_BYTES_MAX).read_to_string(&mut text)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return damaged("it is missing"),
         Err(error) => return damaged(&format!("cannot read it: {error}")),

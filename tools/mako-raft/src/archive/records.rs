@@ -45,7 +45,7 @@ fn newest<R: Record>(directory: &Path) -> Result<Option<(u32, R)>, Error> {
             && let Ok(number) = number.parse::<u32>()
         {
             let cause = format!("its name has no valid {kind}; delete it");
-            let value = value.parse().map_err(|_| Damage { path: directory.join(&name), cause })?;
+            let value = value.parse().map_err(|_| Damage::unfit(directory.join(&name), cause))?;
             newest = newest.max(Some((number, value)));
         }
     }

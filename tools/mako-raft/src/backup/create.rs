@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use mako_raft::backup::{
-    self, DirectorySource, Freshness, Output as _, RunningReplica, Source, Summary,
+    self, DirectorySource, Freshness, Output as _, RunningReplica, Source, SourceError, Summary,
 };
 use mako_raft::helper::status::human_age;
 use mako_raft::ids::LogIndex;
@@ -96,7 +96,7 @@ pub fn raise_file_limit() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
 }
 
-fn open_directory(path: &Path, required: Option<LogIndex>) -> Result<DirectorySource, String> {
+fn open_directory(path: &Path, required: Option<LogIndex>) -> Result<DirectorySource, SourceError> {
     raise_file_limit();
     // A running replica cannot close this process's files when it needs their space.
     let directory = path.to_owned();
@@ -120,7 +120,7 @@ fn from_replica(arguments: &Backup, output: &mut Output) -> Result<Stored, Unfin
                 return Err(Unfinished::NotYet(format!("{name}: {cause}")))
             }
             Ok(freshness) => {
-                match replica.copy(output).and_then(|it| freshness.check(&it).map(|()| it)) {
+                match replica.copy(output).and_then(|it| Ok(freshness.check(&it).map(|()| it)?)) {
                     Ok(summary) => {
                         commit(output)?;
                         if freshness.doubt().is_none() {
@@ -185,16 +185,20 @@ impl Replica<'_> {
 }
 
 impl RunningReplica for Replica<'_> {
-    fn fetch(&self, request: &str) -> Result<Bytes, String> {
-        self.target.fetch(&format!("/backup/{request}"))
+    fn fetch(&self, request: &str) -> Result<Bytes, SourceError> {
+        self.target.fetch(&format!("/backup/{request}")).map_err(SourceError::Replica)
     }
 
-    fn take_snapshot(&self) -> Result<(), String> {
+    fn take_snapshot(&self) -> Result<(), SourceError> {
         let taken = crate::snapshot::take(self.replicas, self.target, self.timeout);
-        taken.map_err(|refusal| refusal.text().to_owned())
+        taken.map_err(|refusal| SourceError::replica(refusal.text()))
     }
 
-    fn open_directory(&self, path: &Path, required: LogIndex) -> Result<DirectorySource, String> {
+    fn open_directory(
+        &self,
+        path: &Path,
+        required: LogIndex,
+    ) -> Result<DirectorySource, SourceError> {
         open_directory(path, Some(required))
     }
 }

@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use mako_raft::backup::archive::Damage;
 use mako_raft::backup::{
-    joined_place, rename_cluster, DirectorySource, DirectoryStream, Item, Reader, Replay, Summary,
+    joined_place, rename_cluster, BackupError, DirectorySource, DirectoryStream, Item, Reader,
+    Replay, Summary,
 };
 use mako_raft::ids::{LogIndex, PartitionId};
 use mako_raft::storage::disk::{self, DiskOptions, RealFiles};
@@ -95,9 +97,11 @@ fn open_input(arguments: &Restore, place: Option<&Place>) -> Result<Input, Unfin
 fn open_directory(path: &Path, end: Option<LogIndex>) -> Result<Replay<'static>, String> {
     super::raise_file_limit();
     let warn = |text: &str| crate::complain(&format!("warning: {text}"));
-    let reader = DirectorySource::open_through(path, end.unwrap_or(LogIndex(u64::MAX)), warn)
-        .and_then(|source| Reader::new(DirectoryStream::new(source, None)?))
+    let stream = DirectorySource::open_through(path, end.unwrap_or(LogIndex(u64::MAX)), warn)
+        .map_err(BackupError::from)
+        .and_then(|source| DirectoryStream::new(source, None))
         .map_err(|cause| format!("{}: {cause}", path.display()))?;
+    let reader = Reader::new(stream).map_err(|cause| Damage { path: path.to_owned(), cause })?;
     Ok(Replay::new(reader, path.to_owned(), end)?)
 }
 

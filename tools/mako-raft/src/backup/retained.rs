@@ -56,7 +56,7 @@ impl<'a> Retained<'a> {
         verified.map_err(|damage| match tee.failure {
             Some(Failure::Output(error)) => format!("cannot write {name}: {error}"),
             Some(Failure::Input(cause)) => self.transfer_failed(cause),
-            None => damage,
+            None => damage.to_string(),
         })
     }
 

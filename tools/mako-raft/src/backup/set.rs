@@ -118,7 +118,7 @@ impl<'a> BackupSet<'a> {
         if let Some(stored) = self.read_manifest()? {
             return part.check_match(&stored, &path).map(|()| false);
         }
-        let mut file = BackupFile::create(&path, |_| ())?;
+        let mut file = BackupFile::create(&path, |_| ()).map_err(|error| error.to_string())?;
         let written =
             file.write_all(part.manifest.to_json().as_bytes()).and_then(|()| file.commit());
         written.map(|()| true).map_err(|error| format!("cannot write {}: {error}", path.display()))

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use mako_raft::backup::{self, Freshness};
+use mako_raft::backup::{self, Freshness, SourceError};
 use mako_raft::shard::report::Report;
 use mako_raft::shard::verdict::{reached, Fork};
 
@@ -78,7 +78,9 @@ impl Sources {
 }
 
 fn wait(target: &Target, timeout: Duration) -> Result<Freshness, String> {
-    Freshness::wait(&|request| target.fetch(&format!("/backup/{request}")), timeout)
+    let fetch =
+        |request: &str| target.fetch(&format!("/backup/{request}")).map_err(SourceError::Replica);
+    Ok(Freshness::wait(&fetch, timeout)?)
 }
 
 fn check(target: &Target) -> Result<(), Unfinished> {

@@ -122,7 +122,10 @@ pub struct Output {
 impl Output {
     pub fn create(path: &Path, progress: Arc<Mutex<Progress>>) -> Result<Self, String> {
         let inner: Box<dyn backup::Output> = if !is_standard(path) {
-            Box::new(BackupFile::create(path, mako_raft::termination::remove_on_termination)?)
+            Box::new(
+                BackupFile::create(path, mako_raft::termination::remove_on_termination)
+                    .map_err(|error| error.to_string())?,
+            )
         } else if io::stdout().is_terminal() {
             return Err("standard output is a terminal; redirect it, or use -o FILE".to_owned());
         } else {

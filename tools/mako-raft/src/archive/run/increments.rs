@@ -371,7 +371,7 @@ impl<'a> Increments<'a> {
                 if entry.index == commit.index.0 {
                     hash = entry_hash(entry);
                 }
-                strip_entry(entry, None, &mut Default::default()).map_err(RequestError)?;
+                strip_entry(entry, None, &mut Default::default()).map_err(RequestError::from)?;
             }
             writer.entries(&entries)?;
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use mako_raft::backup::archive::ConfirmedCommit;
-use mako_raft::backup::{Freshness, Summary};
+use mako_raft::backup::{Freshness, SourceError, Summary};
 use mako_raft::ids::LogIndex;
 use mako_raft::types::backup::{decode_entries, Holdings};
 use raft::eraftpb::Entry;
@@ -139,7 +139,10 @@ impl Source for Replica {
 
     fn confirm(&self) -> Result<Confirmed, RequestError> {
         let began = time::now();
-        match Freshness::wait(&|request| self.fetch(request), Duration::ZERO)? {
+        match Freshness::wait(
+            &|request| self.fetch(request).map_err(SourceError::replica),
+            Duration::ZERO,
+        )? {
             Freshness::Current(lineage, index) => {
                 // Rounded up, so that it is never before the answer.
                 Ok((lineage, ConfirmedCommit { began, ended: time::now() + 1, index }))

@@ -31,7 +31,7 @@ impl Scrubber {
         let (increments, end) = listing.continuation(&self.backup);
         if listing.sequence().last().is_some_and(|last| last.through > end) {
             let cause = format!("the file after entry {end} is missing");
-            return Err(Damage { path: chain.path().to_owned(), cause });
+            return Err(Damage::unfit(chain.path().to_owned(), cause));
         }
         let (increments, mut newest) = (increments.into_iter().map(FileName::Increment), None);
         for name in [FileName::Backup(self.backup)].into_iter().chain(increments) {

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::sync::Arc;
 
 use mako_raft::backup::archive::{entry_hash, ConfirmedCommit, Reason};
-use mako_raft::backup::Summary;
+use mako_raft::backup::{SourceError, Summary};
 use mako_raft::ids::LogIndex;
 use mako_raft::types::backup::Holdings;
 use raft::eraftpb::Entry;
@@ -27,6 +27,12 @@ pub struct RequestError(pub String);
 impl From<String> for RequestError {
     fn from(cause: String) -> Self {
         Self(cause)
+    }
+}
+
+impl From<SourceError> for RequestError {
+    fn from(error: SourceError) -> Self {
+        Self(error.to_string())
     }
 }
 

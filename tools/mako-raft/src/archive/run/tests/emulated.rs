@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use mako_raft::backup::archive::ConfirmedCommit;
-use mako_raft::backup::{self, Summary};
+use mako_raft::backup::{self, SourceError, Summary};
 use mako_raft::ids::{LogIndex, PartitionId, ProcessId, RunId};
 use mako_raft::replica::payload::{ChunkWriter, Origin};
 use mako_raft::types::backup::Holdings;
@@ -220,11 +220,11 @@ impl backup::Source for Files {
         &self.holdings
     }
 
-    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, SourceError> {
         Ok(self.log.iter().filter(|entry| entry.index > after.0).cloned().collect())
     }
 
-    fn piece(&mut self, _: PartitionId) -> Result<Option<bytes::Bytes>, String> {
+    fn piece(&mut self, _: PartitionId) -> Result<Option<bytes::Bytes>, SourceError> {
         Ok(self.database.take())
     }
 }
