@@ -261,8 +261,8 @@ impl Shard {
     /// [`Error::Invalid`] for an unknown partition, or a slot that this replica has not reached.
     pub fn set_persisted(&self, partition: u32, slot: u64) -> Result<(), Error> {
         self.check_failure()?;
-        if let Some(link) =
-            self.links.get(partition as usize).filter(|_| self.instance.is_searching())
+        if let Some(link) = self.links.get(partition as usize)
+            && self.instance.is_searching()
         {
             // The replica will start from this slot, so a lower one would deliver logs again.
             let first = link.persisted.slot();

@@ -107,7 +107,7 @@ impl LastBackup {
 mod tests {
     use super::*;
 
-    const HOUR: Duration = Duration::from_secs(3_600);
+    const HOUR: Duration = Duration::from_hours(1);
 
     #[test]
     fn the_age_grows_after_the_clock_is_set_back_whether_the_replica_runs_or_not() {

@@ -151,7 +151,9 @@ impl Launch {
             }
             _ => {}
         });
-        if let Some(reason) = failure.reason().filter(|_| !self.is_cancelled()) {
+        if let Some(reason) = failure.reason()
+            && !self.is_cancelled()
+        {
             self.runtime.stop();
             self.close(Some(reason));
         }

@@ -128,6 +128,7 @@ impl<T> fmt::Debug for Pending<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::task::Wake;
 
@@ -155,9 +156,9 @@ mod tests {
     #[test]
     fn a_wait_ends_at_its_timeout_and_with_the_replica() {
         let (completer, result) = pending::<()>();
-        assert!(matches!(result.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_))));
+        assert_matches!(result.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_)));
         let inside = crate::runtime::inside_callback(|| result.wait());
-        assert!(matches!(inside, Err(Error::Unfinished(_))));
+        assert_matches!(inside, Err(Error::Unfinished(_)));
         std::thread::spawn(move || drop(completer));
         assert_eq!(result.wait(), Err(Error::ShutDown));
     }

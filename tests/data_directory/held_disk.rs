@@ -1,6 +1,7 @@
 //! A disk that holds the event loop itself, or fails: what the library says, and shows, then. The
 //! disk is in memory, and the test says when a sync returns.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{mpsc, Arc, Mutex};
 use std::time::Instant;
@@ -105,6 +106,6 @@ fn a_forced_cluster_is_reported_as_done_only_once_it_is_on_disk() {
     let first = files[1].paths().into_iter().find(|it| it.ends_with("segment-0000000001.log"));
     files[1].fail_sync_of(&first.unwrap());
     let answer = survivor.runtime.restore_alone();
-    assert!(matches!(answer, Err(NotRestored::NoAnswer(_))), "{answer:?}");
+    assert_matches!(answer, Err(NotRestored::NoAnswer(_)));
     survivor.kill();
 }

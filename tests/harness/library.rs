@@ -1,6 +1,7 @@
 //! The library as a host uses it: a configuration file, registrations, `setup`, `setup2`. A process
 //! has one library, so each test that calls it has a process to itself.
 
+use std::assert_matches;
 use std::io::{self, Write as _};
 use std::net::TcpStream;
 use std::path::PathBuf;
@@ -26,8 +27,9 @@ pub fn with_library(body: impl Fn()) {
     in_a_process(|_| {
         body();
         let result = helper::shutdown();
-        assert!(
-            matches!(result, Ok(()) | Err(HelperError::Lost(_))),
+        assert_matches!(
+            result,
+            Ok(()) | Err(HelperError::Lost(_)),
             "the test left something running: {result:?}"
         );
     });
@@ -108,10 +110,7 @@ impl Shard {
         assert_eq!((helper::leader_site(0), helper::leader_site(1)), (Some(0), Some(1)));
         assert_eq!(helper::submit(b"log", 0), Ok(1));
         let result = helper::wait_for_submit(0);
-        assert!(
-            matches!(result, Err(HelperError::Lost(_) | HelperError::Unfinished(_))),
-            "{result:?}"
-        );
+        assert_matches!(result, Err(HelperError::Lost(_) | HelperError::Unfinished(_)));
     }
 
     /// What the status endpoint says, where the shard [`SHOWS_STATUS`].
@@ -171,7 +170,7 @@ pub fn start_and_lead() {
 #[track_caller]
 pub fn shut_down_after_a_loss() {
     let result = helper::shutdown();
-    assert!(matches!(result, Err(HelperError::Lost(_))), "{result:?}");
+    assert_matches!(result, Err(HelperError::Lost(_)));
 }
 
 pub fn stopped_itself<T: std::fmt::Debug>(result: Result<T, HelperError>) {

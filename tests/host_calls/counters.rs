@@ -1,5 +1,6 @@
 //! The fate of every log, in counters, outcomes and the status endpoint.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -143,10 +144,7 @@ fn logs_refused_before_setup2_are_in_the_counters_of_their_partition() {
         let taken = TcpListener::bind((shard.host.as_str(), PORT)).unwrap();
         assert!(helper::setup2(0, 0).is_err());
         drop(taken);
-        assert!(
-            matches!(helper::submit(b"log", 2), Err(HelperError::Invalid(_))),
-            "of no partition"
-        );
+        assert_matches!(helper::submit(b"log", 2), Err(HelperError::Invalid(_)), "of no partition");
         helper::setup2(0, 0).unwrap();
         let counted = |partition| {
             helper::counters(partition).map(|now| (now.submitted, now.accepted, now.refused))

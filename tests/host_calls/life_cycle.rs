@@ -1,5 +1,6 @@
 //! `setup`, `setup2`, `pre_shutdown_step` and `shutdown`: in order, out of order, and again.
 
+use std::assert_matches;
 use std::net::TcpListener;
 use std::sync::mpsc::{self, Sender};
 
@@ -10,7 +11,7 @@ use harness::SOON;
 use mako_raft::helper::{self, CallbackRole, HelperError};
 
 pub fn is_order<T: std::fmt::Debug>(result: Result<T, HelperError>) {
-    assert!(matches!(result, Err(HelperError::Order(_))), "{result:?}");
+    assert_matches!(result, Err(HelperError::Order(_)));
 }
 
 #[test]
@@ -51,7 +52,7 @@ fn one_life_after_the_other() {
 fn calls_out_of_order_are_errors_that_change_nothing() {
     with_library(|| {
         assert_eq!(helper::pre_shutdown_step(), Ok(()));
-        assert!(matches!(helper::setup2(0, 0), Err(HelperError::Order(_) | HelperError::ShutDown)));
+        assert_matches!(helper::setup2(0, 0), Err(HelperError::Order(_) | HelperError::ShutDown));
         assert!(helper::submit(b"log", 0).is_err());
         let shard = Shard::new(2, "");
         shard.set_up();
@@ -66,9 +67,9 @@ fn calls_out_of_order_are_errors_that_change_nothing() {
         is_order(helper::setup(&shard.arguments()));
         assert_eq!(codes.recv_timeout(SOON), Ok(1));
         assert_eq!(helper::submit(b"log", 0), Ok(1), "the life that was there goes on");
-        assert!(matches!(helper::submit(b"log", 2), Err(HelperError::Invalid(_))));
+        assert_matches!(helper::submit(b"log", 2), Err(HelperError::Invalid(_)));
         assert_eq!(helper::outstanding(2), None);
-        assert!(matches!(helper::counters(2), Err(HelperError::Invalid(_))));
+        assert_matches!(helper::counters(2), Err(HelperError::Invalid(_)));
         assert_eq!(helper::shutdown(), Ok(()));
         assert_eq!(helper::submit(b"log", 0), Err(HelperError::ShutDown));
         let counters = helper::counters(0).expect("the last life's");
@@ -82,10 +83,10 @@ fn calls_out_of_order_are_errors_that_change_nothing() {
 #[test]
 fn a_wrong_configuration_is_an_error_and_a_right_one_works_after_it() {
     with_library(|| {
-        assert!(matches!(
+        assert_matches!(
             helper::setup(&["".into(), "-f".into(), "/nowhere.yml".into()]),
             Err(HelperError::Invalid(_))
-        ));
+        );
         let shard = Shard::new(2, "");
         shard.set_up();
         assert_eq!(helper::shutdown(), Ok(()), "shutdown without setup2");
@@ -99,10 +100,7 @@ fn a_taken_port_is_an_error_and_setup2_may_be_called_again() {
         shard.set_up();
         let taken = TcpListener::bind((shard.host.as_str(), PORT)).unwrap();
         let refused = helper::setup2(0, 0);
-        assert!(
-            matches!(&refused, Err(HelperError::Io(text)) if text.contains(&PORT.to_string())),
-            "{refused:?}"
-        );
+        assert_matches!(&refused, Err(HelperError::Io(text)) if text.contains(&PORT.to_string()));
         is_order(helper::submit(b"log", 0));
         drop(taken);
         start_and_lead();

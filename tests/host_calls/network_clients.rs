@@ -1,5 +1,6 @@
 //! The server for Mako's network clients, and a client that knows the wire format from its description only.
 
+use std::assert_matches;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 
@@ -224,14 +225,14 @@ fn a_port_in_use_is_named_and_a_shutdown_releases_all_of_them() {
         let other = TcpListener::bind((host.as_str(), FIRST_PORT + 1)).unwrap();
         let taken = open(3, &host);
         let place = format!("{host}:10011");
-        assert!(matches!(&taken, Err(HelperError::Io(text)) if text.contains(&place)), "{taken:?}");
+        assert_matches!(&taken, Err(HelperError::Io(text)) if text.contains(&place));
         let is_free = |port| TcpStream::connect((host.as_str(), port)).is_err();
         assert!(is_free(FIRST_PORT) && is_free(FIRST_PORT + 2), "nothing stays open");
         drop(other);
 
         assert_eq!(open(3, &host), Ok(()));
         take_requests(RequestKind::Delivery, 2).unwrap();
-        assert!(matches!(open(3, &host), Err(HelperError::Order(_))), "it runs already");
+        assert_matches!(open(3, &host), Err(HelperError::Order(_)), "it runs already");
         let mut client = Client::of_partition(&host, 2);
         assert_eq!(client.call(1, IDS[4], &list(&[5])), 0);
         // Beside a replica, whose shutdown ends both.

@@ -1,5 +1,6 @@
 //! What Mako has beside logs: its no-ops and its microbenchmark.
 
+use std::assert_matches;
 use std::sync::mpsc;
 
 use harness::library::{
@@ -12,11 +13,11 @@ use mako_raft::helper::{self, CallbackRole, HelperError};
 fn no_ops_with_an_epoch_of_two_digits_are_refused() {
     with_library(|| {
         for epoch in [-1, 10] {
-            assert!(matches!(helper::send_no_ops_for_mark(epoch), Err(HelperError::Invalid(_))));
-            assert!(matches!(
+            assert_matches!(helper::send_no_ops_for_mark(epoch), Err(HelperError::Invalid(_)));
+            assert_matches!(
                 helper::send_no_ops_to_all_workers(epoch),
                 Err(HelperError::Invalid(_))
-            ));
+            );
         }
         assert!(helper::send_no_ops_for_mark(9).is_err(), "nothing runs");
     });

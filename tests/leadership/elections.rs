@@ -1,5 +1,7 @@
 //! Who is elected, when, and what becomes of logs that were accepted before.
 
+use std::assert_matches;
+
 use harness::cluster::{assert_same_streams, end_all, numbered, wait_for_a_leader, Node, Shard};
 use harness::replicas::{Cluster, Host, P0, P1};
 use mako_raft::helper::host::CallbackRole;
@@ -198,7 +200,7 @@ fn logs_submitted_at_once_are_queued_on_the_designated_process_and_refused_elsew
     let designated = shard.start(0);
     assert_eq!(designated.submit(0, b"early"), 1);
     let others = [shard.start(1), shard.start(2)];
-    assert!(matches!(others[0].port(0).submit(b"no"), Err(Refusal::NotLeader(_))));
+    assert_matches!(others[0].port(0).submit(b"no"), Err(Refusal::NotLeader(_)));
     assert_eq!(designated.witness.wait_delivered(0, 1)[0].log, b"early");
     others.into_iter().for_each(Node::end);
     designated.end();

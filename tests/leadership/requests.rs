@@ -1,5 +1,6 @@
 //! What a host may ask for and ask about.
 
+use std::assert_matches;
 use std::time::Instant;
 
 use harness::library::{
@@ -50,10 +51,7 @@ fn a_request_for_leadership_that_nobody_will_follow_is_refused() {
         assert_eq!(shard.set_up(), ["s201", "s101"]);
         start_and_lead();
         let refused = helper::set_preferred_leader(2);
-        assert!(
-            matches!(&refused, Err(HelperError::Invalid(text)) if text.contains("site 2 (s202) belongs to a learner")),
-            "{refused:?}"
-        );
+        assert_matches!(&refused, Err(HelperError::Invalid(text)) if text.contains("site 2 (s202) belongs to a learner"));
         assert_eq!(helper::set_preferred_leader(1), Ok(()));
         assert_eq!(helper::upgrade_to_leader(), Ok(()));
         assert_eq!(helper::pre_shutdown_step(), Ok(()));
@@ -71,10 +69,7 @@ fn a_request_for_leadership_that_nobody_will_follow_is_refused() {
         assert_eq!(helper::setup(&arguments).expect("a right configuration"), ["s202"]);
         helper::setup2(0, 0).unwrap();
         let refused = helper::upgrade_to_leader();
-        assert!(
-            matches!(&refused, Err(HelperError::Invalid(text)) if text.contains("learner is a learner")),
-            "{refused:?}"
-        );
+        assert_matches!(&refused, Err(HelperError::Invalid(text)) if text.contains("learner is a learner"));
         assert_eq!(
             helper::submit(b"log", 1),
             Err(HelperError::NotLeader { leader: None }),

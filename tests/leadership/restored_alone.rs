@@ -1,6 +1,7 @@
 //! A survivor that its operator lets go on alone: the answer says what was done, and nothing else
 //! was.
 
+use std::assert_matches;
 use std::sync::{mpsc, Arc};
 use std::time::{Duration, Instant};
 
@@ -42,7 +43,7 @@ fn survivor_that(act: impl FnOnce(&Runtime) + Send + 'static) -> Arc<Node> {
 fn restore_alone(survivor: &Node) {
     eventually(|| {
         let restored = survivor.runtime.restore_alone();
-        restored.inspect_err(|why| assert!(matches!(why, NotRestored::Refused(_)), "{why:?}"))
+        restored.inspect_err(|why| assert_matches!(why, NotRestored::Refused(_)))
     });
 }
 

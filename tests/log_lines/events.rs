@@ -1,5 +1,7 @@
 //! The lines that an operator finds after a host's calls.
 
+use std::assert_matches;
+
 use harness::library::{listen_to_all, listen_to_elections, Shard};
 use harness::lines::{with_lines, LINES};
 use harness::SOON;
@@ -79,8 +81,9 @@ fn refusals_are_all_counted_and_few_are_logged() {
     with_lines(|| {
         let _shard = lead();
         (0..REFUSED).for_each(|_| helper::refuse(1, "as the C++ part says of a negative length"));
-        assert!(
-            matches!(helper::submit(b"log", 7), Err(HelperError::Invalid(_))),
+        assert_matches!(
+            helper::submit(b"log", 7),
+            Err(HelperError::Invalid(_)),
             "an unknown partition"
         );
         let counters = helper::counters(1).unwrap();
@@ -186,7 +189,7 @@ fn callbacks_between_two_lives_are_for_the_next_shard_and_too_many_are_dropped_w
         let lines = LINES.now(log::Level::Warn, "callbacks were registered for partitions 5");
         assert!(lines.len() == 1 && lines[0].contains("2 partitions"), "{lines:?}");
         let refused = helper::register_log(CallbackRole::Leader, 5, Box::new(|_| 0));
-        assert!(matches!(refused, Err(HelperError::Invalid(_))), "now the partitions are known");
+        assert_matches!(refused, Err(HelperError::Invalid(_)), "now the partitions are known");
         assert_eq!(helper::shutdown(), Ok(()));
     });
 }

@@ -1,5 +1,7 @@
 //! Credit from a full follower, and the window for entries that a peer fetches.
 
+use std::assert_matches;
+
 use harness::replicas::{Cluster, P0};
 use mako_raft::ids::{LogIndex, ProcessId};
 use mako_raft::replica::message::PeerMessage;
@@ -36,7 +38,7 @@ fn a_full_follower_ends_its_credit_at_once_and_keeps_the_appends_in_flight() {
             }
         }
     }
-    assert!(matches!(credits[..], [(0, 100..105)]), "{credits:?}");
+    assert_matches!(credits[..], [(0, 100..105)], "{credits:?}");
     let percent = follower.replica.status().log_bytes * 100 / LIMIT;
     assert!((150..155).contains(&percent), "{percent} % of the limit");
     cluster.run_ms(2_000);

@@ -1,5 +1,6 @@
 //! Leadership transfers, snapshots and membership changes through the handle.
 
+use std::assert_matches;
 use std::sync::atomic::Ordering;
 
 use harness::shard::{shut_down, wait_for_voters, Layout};
@@ -20,7 +21,7 @@ fn a_host_that_executes_first_is_paused_for_a_transfer_and_stays_clean() {
         replica.write(0, log).unwrap();
     };
     execute(&replicas[0], "one");
-    assert!(matches!(replicas[0].shard.transfer_leadership("z", SOON), Err(Error::Invalid(_))));
+    assert_matches!(replicas[0].shard.transfer_leadership("z", SOON), Err(Error::Invalid(_)));
     replicas[1].shard.transfer_leadership("b", SOON).unwrap();
     execute(&replicas[1], "two");
     replicas.iter().for_each(|replica| assert_eq!(replica.read(0), ["one", "two"]));

@@ -1,5 +1,6 @@
 //! Bursts, standing queues, and the notification of space in the queue.
 
+use std::assert_matches;
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock, Weak};
@@ -44,7 +45,7 @@ fn a_watch_ends_when_its_partition_has_space() {
     a.shard.try_submit(0, &[0; 40_000]).unwrap();
     let watch = a.shard.watch_queue(0, 40_000);
     assert!(is_pending(&watch) && !is_pending(&a.shard.watch_queue(1, 3)));
-    assert!(matches!(a.shard.watch_queue(2, 3).wait(), Err(Error::Invalid(_))));
+    assert_matches!(a.shard.watch_queue(2, 3).wait(), Err(Error::Invalid(_)));
     let [b, c] = ["b", "c"].map(|it| Replica::start(&layout.in_memory(it), Execution::AfterCommit));
     assert_eq!(watch.wait_timeout(SOON), Ok(()));
     shut_down_all(&[a, b, c]);

@@ -1,5 +1,6 @@
 //! A host with `end_batch`, and `Shard::fail`.
 
+use std::assert_matches;
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
@@ -79,8 +80,8 @@ fn receipts_and_barriers_wait_for_the_end_of_their_batch() {
     let later: Vec<_> =
         (0..3_000u32).map(|it| shard.submit(0, &it.to_le_bytes()).unwrap()).collect();
     wait_for("the commits", || shard.report().partitions[0].committed_slot == 3_001);
-    assert!(matches!(first.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_))));
-    assert!(matches!(barrier.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_))));
+    assert_matches!(first.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_)));
+    assert_matches!(barrier.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_)));
     assert_eq!(shard.report().partitions[0].delivered_slot, 0);
 
     drop(gate);
@@ -126,9 +127,9 @@ fn any_thread_can_fail_a_running_replica() {
     let layout = Layout::new();
     let Running { shard, host } = start(&layout);
     shard.fail("the database\nis locked");
-    assert!(matches!(shard.submit(0, b"log"), Err(Error::Internal(_))));
+    assert_matches!(shard.submit(0, b"log"), Err(Error::Internal(_)));
     assert_eq!(await_failure(&host), "the host has failed: the database is locked");
-    assert!(matches!(shard.shutdown(), Err(Error::Internal(_))));
+    assert_matches!(shard.shutdown(), Err(Error::Internal(_)));
 
     let Running { shard, .. } = start(&layout);
     shard.shutdown().unwrap();

@@ -1,5 +1,6 @@
 //! The founder of a shard loses its data, and starts with a configuration that names only itself.
 
+use std::assert_matches;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::{io, thread};
 
@@ -86,7 +87,7 @@ fn a_wiped_founder_halts_when_the_real_leader_reaches_it() {
     expose_founder(&layout);
     wait_for_role(&a.shard, Role::Halted);
     assert!(a.write(0, "refused").is_err());
-    assert!(matches!(a.shard.read_barrier(SOON / 100).wait(), Err(Error::Unavailable(_))));
+    assert_matches!(a.shard.read_barrier(SOON / 100).wait(), Err(Error::Unavailable(_)));
     assert_eq!(b.read(0), ["real"]);
 
     shut_down([&b.shard, &c.shard]);
@@ -96,7 +97,7 @@ fn a_wiped_founder_halts_when_the_real_leader_reaches_it() {
     eventually(|| a.shard.resume());
     eventually(|| a.write(0, "resumed"));
     assert_eq!(a.read(0), ["accidental", "resumed"]);
-    assert!(matches!(a.shard.resume(), Err(Error::Refused(_))));
+    assert_matches!(a.shard.resume(), Err(Error::Refused(_)));
 }
 
 #[test]
@@ -114,7 +115,7 @@ fn a_wiped_founder_with_manual_bootstrap_waits_and_joins() {
 
     expose_founder(&layout);
     assert_eq!(a.read(0), ["real"]);
-    assert!(matches!(a.shard.init(SOON), Err(Error::Refused(_))));
+    assert_matches!(a.shard.init(SOON), Err(Error::Refused(_)));
     shut_down([&a.shard, &b.shard, &c.shard]);
 }
 

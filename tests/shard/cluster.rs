@@ -5,6 +5,7 @@ mod certificates;
 mod published;
 mod slow_hosts;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::sync::{Arc, OnceLock};
@@ -153,7 +154,7 @@ fn a_channel_carries_whole_messages_of_any_allowed_length() {
     let layout = Layout::new();
     let (shards, [near, far], _) = running_pair(&layout);
     for shard in [0, 2] {
-        assert!(matches!(near.open_channel(shard, 1, 0), Err(ChannelError::Invalid(_))));
+        assert_matches!(near.open_channel(shard, 1, 0), Err(ChannelError::Invalid(_)));
     }
     let caller = near.open_channel(1, 1, 7).unwrap();
     let echo = std::thread::spawn(move || {
@@ -165,7 +166,7 @@ fn a_channel_carries_whole_messages_of_any_allowed_length() {
         assert!(far.accept_channel().is_none());
     });
     let bytes: Vec<u8> = (0..=Channel::MESSAGE_BYTES_MAX).map(|it| (it % 251) as u8).collect();
-    assert!(matches!(caller.send(&bytes, SOON), Err(ChannelError::Invalid(_))));
+    assert_matches!(caller.send(&bytes, SOON), Err(ChannelError::Invalid(_)));
     for length in [100_000, 0, 1, (16 << 10) - 8, Channel::MESSAGE_BYTES_MAX, 5] {
         caller.send(&bytes[..length], SOON).unwrap();
         assert!(caller.receive(Duration::MAX).unwrap() == bytes[..length], "{length}");
@@ -209,7 +210,7 @@ fn a_failed_call_ends_the_wait_on_a_channel() {
     far.call_failed(1);
     // All shards may have left the epoch by the time that the thread runs.
     let result = waiting.join().unwrap();
-    assert!(matches!(result, Err(ChannelError::EpochEnded | ChannelError::Closed)), "{result:?}");
+    assert_matches!(result, Err(ChannelError::EpochEnded | ChannelError::Closed));
     shut_down(&shards);
 }
 

@@ -1,5 +1,6 @@
 //! Logs that the first member accepts before its host is told that it leads.
 
+use std::assert_matches;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -94,7 +95,7 @@ fn an_early_log_that_was_executed_on_an_empty_replacement_is_lost_and_the_databa
 fn an_early_log_that_was_executed_during_a_restart_is_never_committed() {
     // The submission races with the replay of the Raft log on disk.
     let error = execute_on_a_stale_database(false);
-    assert!(matches!(error, Error::Lost | Error::NotLeader { .. }), "{error:?}");
+    assert_matches!(error, Error::Lost | Error::NotLeader { .. });
 }
 
 #[test]

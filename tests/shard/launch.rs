@@ -1,5 +1,6 @@
 //! A handle whose process is still searching for itself in the member table.
 
+use std::assert_matches;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{mpsc, Arc};
@@ -52,14 +53,14 @@ fn a_handle_works_before_during_and_after_the_discovery_of_its_process() {
     assert_eq!(first.published["b"], "for clients");
     assert!(b.shard.members().named("b").is_none());
     assert_eq!(first.members, ["a"]);
-    assert!(matches!(b.shard.read_barrier(SOON).wait(), Err(Error::Unavailable(_))));
-    assert!(matches!(b.shard.snapshot(SOON), Err(Error::Refused(_))));
-    assert!(matches!(b.shard.submit(1, b"no partition"), Err(Error::Invalid(_))));
+    assert_matches!(b.shard.read_barrier(SOON).wait(), Err(Error::Unavailable(_)));
+    assert_matches!(b.shard.snapshot(SOON), Err(Error::Refused(_)));
+    assert_matches!(b.shard.submit(1, b"no partition"), Err(Error::Invalid(_)));
     let change = b.shard.state_changed(first.version);
 
     let a = found_and_add_b(&layout);
     eventually(|| {
-        assert!(matches!(b.shard.try_submit(0, b"early"), Err(Error::NotLeader { .. })));
+        assert_matches!(b.shard.try_submit(0, b"early"), Err(Error::NotLeader { .. }));
         assert!(!matches!(b.shard.status(), Err(Error::ShutDown)));
         b.shard.state().unwrap().leader.ok_or("no leader")
     });
@@ -150,9 +151,9 @@ fn a_busy_port_in_the_member_table_reaches_the_host_as_a_failure() {
     let change = b.state_changed(b.state().unwrap().version);
     let _a = found_and_add_b(&layout);
     assert_shows(&failures.recv_timeout(SOON).unwrap(), &[&layout.address(1)]);
-    assert!(matches!(change.wait_timeout(SOON), Err(Error::Internal(_))));
-    assert!(matches!(b.submit(0, b"late"), Err(Error::Internal(_))));
-    assert!(matches!(b.shutdown(), Err(Error::Internal(_))));
+    assert_matches!(change.wait_timeout(SOON), Err(Error::Internal(_)));
+    assert_matches!(b.submit(0, b"late"), Err(Error::Internal(_)));
+    assert_matches!(b.shutdown(), Err(Error::Internal(_)));
     assert_eq!(failures.try_recv(), Err(mpsc::TryRecvError::Disconnected));
 }
 
@@ -198,5 +199,5 @@ fn the_slot_in_the_files_of_the_host_stays_fixed_during_the_search() {
     b.set_persisted(0, 0).unwrap();
     b.set_persisted(0, 7).unwrap();
     assert_shows(&b.set_persisted(0, 8).unwrap_err().to_string(), &["at slot 7"]);
-    assert!(matches!(b.set_persisted(1, 0), Err(Error::Invalid(_))));
+    assert_matches!(b.set_persisted(1, 0), Err(Error::Invalid(_)));
 }

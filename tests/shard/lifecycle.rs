@@ -1,5 +1,6 @@
 //! How a replica fails and ends, as its host sees it.
 
+use std::assert_matches;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -153,6 +154,6 @@ fn a_wait_inside_apply_is_unfinished_and_its_log_is_applied() {
     handle.set(Arc::downgrade(&shard)).unwrap();
     shard.submit(0, b"first").unwrap();
     let (inside, receipt) = results.recv_timeout(SOON).unwrap();
-    assert!(matches!(inside, Err(Error::Unfinished(_))), "{inside:?}");
+    assert_matches!(inside, Err(Error::Unfinished(_)));
     assert_eq!(receipt.wait_timeout(SOON).map(|applied| applied.slot), Ok(2));
 }

@@ -1,5 +1,6 @@
 //! Histories of a replicated register under partitions and failover, checked by `todc-utils`.
 
+use std::assert_matches;
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
@@ -195,7 +196,7 @@ fn reads_after_a_barrier_are_linearizable_under_partitions_and_failover() {
         let victim = (experiment.leader() + distance_from_leader) % 3;
         experiment.phase(|| experiment.network.isolate(Some(victim)));
         let read = experiment.read(victim, CLIENT_TIMEOUT);
-        assert!(matches!(read, Err(Error::Unavailable(_))), "an isolated replica: {read:?}");
+        assert_matches!(read, Err(Error::Unavailable(_)), "an isolated replica: {read:?}");
         experiment.heal();
     }
     let leader = experiment.leader();

@@ -1,5 +1,6 @@
 //! A receipt says that a log is lost only if no replica can ever apply it.
 
+use std::assert_matches;
 use std::sync::atomic::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +51,7 @@ fn commit_unnoticed(network: &Network, replicas: &[Replica; 3]) -> Pending<Appli
         let list = replicas[1].host.lists[0].lock().clone();
         (list == ["unnoticed"]).then_some(()).ok_or(list)
     });
-    assert!(matches!(receipt.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_))));
+    assert_matches!(receipt.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_)));
     receipt
 }
 
@@ -102,7 +103,7 @@ fn a_committed_log_has_an_unknown_outcome_if_the_host_panics_on_it() {
     let (_network, replicas) = start();
     replicas[0].host.panics_in_apply.store(true, Ordering::SeqCst);
     assert_eq!(replicas[0].write(0, "fatal"), Err(Error::OutcomeUnknown));
-    assert!(matches!(replicas[0].write(0, "refused"), Err(Error::Internal(_))));
+    assert_matches!(replicas[0].write(0, "refused"), Err(Error::Internal(_)));
     replicas[1..].iter().for_each(|replica| assert_eq!(replica.read(0), ["fatal"]));
     shut_down_all(&replicas[1..]);
 }

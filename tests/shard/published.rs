@@ -1,5 +1,7 @@
 //! The texts that members publish.
 
+use std::assert_matches;
+
 use harness::shard::{Layout, NAMES};
 use harness::wait::eventually;
 use harness::SOON;
@@ -72,7 +74,7 @@ fn a_text_is_one_short_line_and_the_status_shows_it_unchanged() {
 
     for (wrong, cause) in [(&*"x".repeat(513), "the limit is 512"), ("a\r\n", r"'\r' at byte 1")] {
         let result = shard.publish(wrong);
-        assert!(matches!(&result, Err(Error::Invalid(it)) if it.contains(cause)), "{result:?}");
+        assert_matches!(&result, Err(Error::Invalid(it)) if it.contains(cause));
     }
     shard.publish(text).unwrap();
     assert_eq!(shard.state().unwrap(), before);

@@ -1,5 +1,6 @@
 //! Backups and `force_new_cluster`. The command's tests restore such backups.
 
+use std::assert_matches;
 use std::fs;
 use std::time::Duration;
 
@@ -67,8 +68,8 @@ fn a_backup_has_the_snapshot_and_the_later_logs_on_disk_and_in_memory() {
             assert_eq!((summary.holdings.snapshot_index().0, summary.last.0), (snapshot, last));
             assert!(text.contains("saved") && text.contains("later"), "{key}");
         }
-        assert!(matches!(replica.shard.backup(&path, SOON), Err(Error::Io(_))));
-        assert!(matches!(replica.shard.backup_to(&mut [0; 40][..], SOON), Err(Error::Io(_))));
+        assert_matches!(replica.shard.backup(&path, SOON), Err(Error::Io(_)));
+        assert_matches!(replica.shard.backup_to(&mut [0; 40][..], SOON), Err(Error::Io(_)));
         replica.shard.shutdown().unwrap();
         assert_eq!(replica.shard.backup_to(Vec::new(), SOON), Err(Error::ShutDown));
     }
@@ -92,7 +93,7 @@ fn a_backup_that_no_leader_confirms_is_kept_but_is_an_error() {
     shut_down_all([&a, &b]);
     let path = layout.path("backup");
     let result = c.shard.backup(&path, SOON);
-    assert!(matches!(&result, Err(Error::Unavailable(why)) if why.contains("cannot confirm")));
+    assert_matches!(&result, Err(Error::Unavailable(why)) if why.contains("cannot confirm"));
     assert!(verify(&fs::read(path).unwrap()).last.0 > 0);
     assert_eq!(c.shard.report().last_backup_age_seconds, None);
 }
@@ -105,7 +106,7 @@ fn a_removed_replica_is_not_backed_up() {
     let (removed, path) = (&replicas[2].shard, layout.path("backup"));
     eventually(|| (removed.status().unwrap().role == "removed").then_some(()).ok_or("a member"));
     let result = removed.backup(&path, SOON);
-    assert!(matches!(&result, Err(Error::Refused(why)) if why.starts_with("c was removed")));
+    assert_matches!(&result, Err(Error::Refused(why)) if why.starts_with("c was removed"));
     assert!(!path.exists());
     shut_down_all(&replicas);
 }
@@ -116,7 +117,7 @@ fn a_survivor_leads_when_force_new_cluster_returns_and_rebuilds_the_others() {
     let replicas = Replica::start_all(&layout, Execution::AfterCommit);
     replicas[0].write(0, "before").unwrap();
     assert_eq!(replicas[2].read(0), ["before"]);
-    assert!(matches!(replicas[2].shard.force_new_cluster(SOON), Err(Error::Refused(_))));
+    assert_matches!(replicas[2].shard.force_new_cluster(SOON), Err(Error::Refused(_)));
     shut_down_all(&replicas);
 
     let builder = layout.builder("c").election_timeout(Duration::from_secs(1));

@@ -1,5 +1,6 @@
 //! Partitions with disjoint voters are separate Raft groups, and one learner can follow them all.
 
+use std::assert_matches;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -55,8 +56,8 @@ fn a_learner_follows_two_groups_and_resumes_both_from_its_disk() {
     let learner = start(&layout, "learner");
     write(&voters, 0..10);
     wait_for_logs(&learner, 10);
-    assert!(matches!(voters[0].write(1, "foreign"), Err(Error::Invalid(_))));
-    assert!(matches!(learner.shard.read_barrier(SOON).wait(), Err(Error::Invalid(_))));
+    assert_matches!(voters[0].write(1, "foreign"), Err(Error::Invalid(_)));
+    assert_matches!(learner.shard.read_barrier(SOON).wait(), Err(Error::Invalid(_)));
 
     drop(learner);
     write(&voters, 10..15);
@@ -69,7 +70,7 @@ fn a_learner_follows_two_groups_and_resumes_both_from_its_disk() {
         let partition = &partitions[number as usize];
         assert_eq!((partition.submitted, partition.committed_slot), (0, 20));
         let refusal = learner.write(number, "refused").unwrap_err();
-        assert!(matches!(refusal, Error::NotLeader { leader: Some(name) } if name == voter));
+        assert_matches!(refusal, Error::NotLeader { leader: Some(name) } if name == voter);
     }
 
     // Without the voters, the logs can only come from its disk. It may not have stored that the

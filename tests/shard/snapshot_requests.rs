@@ -1,5 +1,6 @@
 //! Calls of `Shard::snapshot` that overlap.
 
+use std::assert_matches;
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::Arc;
@@ -56,7 +57,7 @@ fn write(leader: &Shard) -> u64 {
 
 fn request_without_waiting(shard: &Shard) {
     let result = shard.snapshot(Duration::ZERO);
-    assert!(matches!(result, Ok(_) | Err(Error::Unfinished(_))), "{result:?}");
+    assert_matches!(result, Ok(_) | Err(Error::Unfinished(_)));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Waits for changes of the leader and of the quorum.
 
+use std::assert_matches;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ fn a_wait_ends_at_its_timeout_and_with_the_replica() {
     let state = shard.state_changed(0).wait_timeout(Duration::ZERO).unwrap();
     assert_eq!((state.role, state.has_quorum, state.leader), (Role::Unformed, false, None));
     let timed_out = shard.wait_until(Duration::from_millis(20), |state| state.has_quorum);
-    assert!(matches!(timed_out, Err(Error::Unfinished(text)) if text.contains("Unformed")));
+    assert_matches!(timed_out, Err(Error::Unfinished(text)) if text.contains("Unformed"));
     let change = shard.state_changed(state.version);
     shard.shutdown().unwrap();
     assert_eq!(change.wait_timeout(Duration::ZERO), Err(Error::ShutDown));

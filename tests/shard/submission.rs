@@ -1,5 +1,6 @@
 //! The outcome of each log, and the errors of a start and a submission.
 
+use std::assert_matches;
 use std::future::Future;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
@@ -65,7 +66,7 @@ fn without_a_quorum_nothing_completes_until_the_shutdown() {
     let layout = Layout::new();
     let alone = Replica::start(&layout.builder("a").set("drain_ms", "0"), Execution::AfterCommit);
     let read = alone.shard.read_barrier(Duration::from_millis(50)).wait();
-    assert!(matches!(read, Err(Error::Unavailable(_))), "{read:?}");
+    assert_matches!(read, Err(Error::Unavailable(_)));
     let waiting = alone.shard.read_barrier(SOON);
     shut_down([&alone.shard]);
     assert!(waiting
@@ -86,7 +87,7 @@ fn a_port_or_a_directory_that_is_in_use_is_named() {
     ] {
         let host = Arc::new(Lists::default());
         let error = Shard::start(builder.build().unwrap(), host.clone()).err().unwrap();
-        assert!(matches!(&error, Error::Io(text) if text.contains(&cause)), "{error:?}");
+        assert_matches!(&error, Error::Io(text) if text.contains(&cause));
         assert_eq!(Arc::strong_count(&host), 1);
     }
 }
@@ -102,7 +103,7 @@ fn a_full_queue_refuses_one_form_of_submit_and_suspends_the_other() {
     let start = |name| Replica::start(&builder(name), Execution::AfterCommit);
     let (a, logs) = (start("a"), ["1", "2", "3"].map(|it| it.repeat(700_000)));
     a.shard.try_submit(0, logs[0].as_bytes()).unwrap();
-    assert!(matches!(a.shard.try_submit(0, logs[1].as_bytes()), Err(Error::QueueFull(_))));
+    assert_matches!(a.shard.try_submit(0, logs[1].as_bytes()), Err(Error::QueueFull(_)));
 
     let [mut dropped, mut kept] =
         [1, 2].map(|at| sendable(a.shard.submit_async(0, logs[at].as_bytes())));

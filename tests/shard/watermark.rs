@@ -1,5 +1,6 @@
 //! A host with a watermark, whose transactions the test executes one at a time.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::time::Duration;
@@ -146,9 +147,9 @@ fn replay_receipts_and_reads_wait_for_the_promise_of_an_idle_partition() {
     let held = b.wait_for_held(|it| it.timestamp == 1);
     assert_eq!((held.held_logs, held.slowest_partition, held.highest_timestamp), (1, Some(1), 2));
     assert!(b.shard.read_barrier(Duration::from_millis(100)).wait().is_err());
-    assert!(matches!(receipt.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_))));
+    assert_matches!(receipt.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_)));
     assert!(b.host.all.lock().is_empty());
-    assert!(matches!(b.shard.promise(1, 2), Err(Error::NotLeader { .. })));
+    assert_matches!(b.shard.promise(1, 2), Err(Error::NotLeader { .. }));
 
     a.shard.promise(1, 2).unwrap();
     assert_eq!(receipt.wait_timeout(SOON).unwrap().slot, 2);
@@ -288,9 +289,9 @@ fn the_watermark_never_passes_a_refused_log() {
     a.execute(0, "1").unwrap().wait_timeout(SOON).unwrap();
     a.host.all.lock().extend([2, 3]);
     let too_long = "2".to_owned() + &" ".repeat(1 << 20);
-    assert!(matches!(a.shard.submit(0, too_long.as_bytes()), Err(Error::Invalid(_))));
+    assert_matches!(a.shard.submit(0, too_long.as_bytes()), Err(Error::Invalid(_)));
     let after = a.shard.submit(0, b"3").and_then(|it| it.wait_timeout(SOON));
-    assert!(matches!(after, Err(Error::Lost | Error::NotLeader { .. })), "{after:?}");
+    assert_matches!(after, Err(Error::Lost | Error::NotLeader { .. }));
     replicas.iter().for_each(|it| it.wait_for([1]));
     assert!(leader(replicas).1.after >= 100);
     shut_down_all(replicas);

@@ -1,6 +1,7 @@
 //! Callbacks that never return: shutdown ends all the same, says so, and nothing can be set up
 //! after it. The process is of no use afterwards, so each test has one.
 
+use std::assert_matches;
 use std::net::TcpListener;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -43,17 +44,15 @@ fn the_ten_seconds_of_shutdown_begin_with_it_and_contain_the_drain() {
         let stuck = in_a_callback("");
 
         let began = Instant::now();
-        assert!(matches!(helper::shutdown(), Err(HelperError::Unfinished(_))));
+        assert_matches!(helper::shutdown(), Err(HelperError::Unfinished(_)));
         let took = began.elapsed();
         assert!((Duration::from_secs(10)..Duration::from_secs(13)).contains(&took), "{took:?}");
-        assert!(
-            matches!(helper::setup(&stuck.shard.arguments()), Err(HelperError::Order(_))),
+        assert_matches!(
+            helper::setup(&stuck.shard.arguments()),
+            Err(HelperError::Order(_)),
             "a later setup is refused"
         );
-        assert!(
-            matches!(helper::shutdown(), Err(HelperError::Unfinished(_))),
-            "and again, at once"
-        );
+        assert_matches!(helper::shutdown(), Err(HelperError::Unfinished(_)), "and again, at once");
         assert_eq!(helper::submit(b"late", 0), Err(HelperError::ShutDown));
         drop(TcpListener::bind((stuck.shard.host.as_str(), PORT)).expect("the port is free"));
     });
@@ -98,7 +97,7 @@ fn a_callback_that_does_not_return_makes_shutdown_fail_after_ten_seconds() {
         };
         assert!((10..15).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
         assert!(left.contains("partition 0") && left.contains("slot 1"), "{left}");
-        assert!(matches!(helper::setup(&stuck.shard.arguments()), Err(HelperError::Order(_))));
+        assert_matches!(helper::setup(&stuck.shard.arguments()), Err(HelperError::Order(_)));
         assert_eq!(helper::shutdown(), Err(HelperError::Unfinished(left)), "again, and at once");
         assert_eq!(helper::submit(b"late", 0), Err(HelperError::ShutDown));
         drop(TcpListener::bind((stuck.shard.host.as_str(), PORT)).expect("the port is free"));

@@ -3,6 +3,8 @@
 //! A test that depends on timing tries a range of moments, and asserts that one of them reaches its
 //! situation.
 
+use std::assert_matches;
+
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::Gate;
 use mako_raft::types::members::{MemberChange, MemberRequest, Verdict};
@@ -97,7 +99,7 @@ fn a_shard_is_not_reduced_to_a_voter_that_is_listed_at_another_machine() {
     );
 
     let verdict = command(&mut world, MemberChange::Remove("p2".to_owned()));
-    assert!(matches!(verdict, Verdict::Refused(_)), "{verdict:?}");
+    assert_matches!(verdict, Verdict::Refused(_));
     world.run_ms(1_000).unwrap();
     assert_eq!(process(&world, LEADER).status.voters.len(), 3);
     finish(&mut world).unwrap();

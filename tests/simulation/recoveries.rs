@@ -1,5 +1,7 @@
 //! Scripted losses and recoveries, for situations that random faults rarely reach.
 
+use std::assert_matches;
+
 use mako_raft::replica::output::Gate;
 use mako_raft::types::snapshot::{DatabaseState, RequestState};
 
@@ -135,7 +137,7 @@ fn an_empty_replica_does_not_end_an_adoption() {
         world.start_after(1_000 * delay_ms, 2);
         world.run_ms(3_000).unwrap();
         let request = status(&world, 0).snapshot.request;
-        assert!(matches!(request, RequestState::Done(..)), "after {delay_ms} ms: {request:?}");
+        assert_matches!(request, RequestState::Done(..), "after {delay_ms} ms: {request:?}");
         assert!(world.all_running().all(|it| has_complete_database(&world, it)));
     }
 }
@@ -161,10 +163,7 @@ fn an_adoption_fails_at_once_when_the_other_logs_start_after_its_snapshot() {
     world.machines[0].defects.saves_hang = false;
     world.run_ms(1_000).unwrap();
     let request = status(&world, 0).snapshot.request;
-    assert!(
-        matches!(&request, RequestState::Failed(it) if it.contains("compacted")),
-        "{request:?}"
-    );
+    assert_matches!(&request, RequestState::Failed(it) if it.contains("compacted"));
 
     assert!(operator::adopt(&mut world, 0), "{}", world.summary());
     step_until(&mut world, 10_000, |it| {

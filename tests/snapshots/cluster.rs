@@ -1,5 +1,6 @@
 //! A shard of default hosts. Its disks are simulated, because a slow one would cause elections.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -240,7 +241,7 @@ impl Cluster {
         self.wait_until(|| self.runtime(process).request_snapshot(false).unwrap().is_ok());
         let request = || self.status(process).snapshot.request;
         self.wait_until(|| request() != RequestState::Running);
-        assert!(matches!(request(), RequestState::Done(..)), "{:?}", request());
+        assert_matches!(request(), RequestState::Done(..), "{:?}", request());
     }
 
     /// Waits until every process votes and its database equals a replay of the committed log.

@@ -1,5 +1,6 @@
 //! A shard or a cluster of the bank with an operator, whose backups are restored and audited.
 
+use std::assert_matches;
 use std::fs;
 use std::io::Read as _;
 use std::path::Path;
@@ -129,7 +130,7 @@ impl Bank {
         } else {
             text += &String::from_utf8_lossy(&output.stdout);
         }
-        assert!(matches!(output.status.code(), None | Some(0 | 1 | 3)), "{text}");
+        assert_matches!(output.status.code(), None | Some(0 | 1 | 3), "{text}");
         let is_unconfirmed = text.contains("cannot confirm that the backup is current");
         assert!(!(is_unconfirmed && output.status.success()), "{text}");
         if !output.status.success() && !is_unconfirmed {

@@ -73,7 +73,9 @@ impl Surroundings {
             replica.set_snapshot_bytes(bytes);
         }
         allows_compaction |= self.partitions.report_persisted(&*self.host, replica);
-        if let Some(disk) = self.disk.as_ref().filter(|_| allows_compaction) {
+        if let Some(disk) = self.disk.as_ref()
+            && allows_compaction
+        {
             disk.writer().room_left().expect_cuts();
         }
     }

@@ -102,7 +102,9 @@ impl NotifierThread {
         }
         // A shutdown must not return while a save reads the database.
         runtime.wait_for_background_saves();
-        if let Some(reason) = failure.reason().filter(|_| self.audience() != Audience::Nothing) {
+        if let Some(reason) = failure.reason()
+            && self.audience() != Audience::Nothing
+        {
             host.failed(&reason);
         }
     }

@@ -1,5 +1,6 @@
 //! The executor against the task contract, without a replica.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::sync::{mpsc, Arc};
 use std::time::{Duration, Instant};
@@ -162,7 +163,7 @@ fn give_does_not_wait_and_reads_overtake_a_large_given_buffer() {
     fixture.executor.run(StoreTask::Read { job: Job(3), partition: PART, offset: 0, length: 3 });
     drop(blocked);
     assert_eq!(fixture.event(), Data(Job(3), PART, 0, "old".into()));
-    assert!(matches!(fixture.event(), Stored(Job(2), new) if new.bytes() == 1 + (10 << 20)));
+    assert_matches!(fixture.event(), Stored(Job(2), new) if new.bytes() == 1 + (10 << 20));
 }
 
 #[test]
@@ -194,7 +195,7 @@ fn urgency_or_a_cancellation_wakes_a_paced_write() {
         let run_other_tasks = |fixture: &mut Fixture| {
             for job in (3..20).map(Job) {
                 fixture.executor.run(StoreTask::Verify(job));
-                assert!(matches!(fixture.event(), Verified(..)));
+                assert_matches!(fixture.event(), Verified(..));
             }
         };
         fixture
@@ -216,7 +217,7 @@ fn urgency_or_a_cancellation_wakes_a_paced_write() {
 fn a_dropped_writer_fails_the_save_and_the_next_one_works() {
     let mut fixture = Fixture::in_memory();
     drop(fixture.begin_save(Job(1)));
-    assert!(matches!(fixture.event(), Failed(Job(1), _)));
+    assert_matches!(fixture.event(), Failed(Job(1), _));
     assert_eq!(fixture.store(Job(2), b"").bytes(), 0);
 }
 
@@ -226,7 +227,7 @@ fn the_host_is_not_called_without_a_draft_or_after_the_end() {
     let mut fixture = Fixture::new(SnapshotStore::temporary(Some(file.path().into())));
     fixture.executor.save(Job(1), draft(Job(1)), SaveMode::Blocking);
     fixture.run_workers(Job(1));
-    assert!(matches!([fixture.event(), fixture.event()], [Failed(Job(1), _), Returned(Job(1))]));
+    assert_matches!([fixture.event(), fixture.event()], [Failed(Job(1), _), Returned(Job(1))]);
     assert!(fixture.writers.try_recv().is_err());
 
     let mut fixture = Fixture::in_memory();
@@ -262,5 +263,5 @@ fn a_load_succeeds_only_if_the_host_has_read_every_byte() {
         fixture.executor.take_events()
     };
     assert_eq!(load(Job(2), b"a"), [Progress(Job(2), 1), Returned(Job(2))]);
-    assert!(matches!(load(Job(4), b"ab")[..], [Progress(..), Failed(Job(4), _), Returned(Job(4))]));
+    assert_matches!(load(Job(4), b"ab")[..], [Progress(..), Failed(Job(4), _), Returned(Job(4))]);
 }

@@ -13,7 +13,7 @@ use crate::shard::{Error, Instance};
 use crate::types::snapshot::{Manifest, RequestState};
 
 /// The limit for the snapshots of all shards together.
-const PREPARATION_MAX: Duration = Duration::from_secs(3_600);
+const PREPARATION_MAX: Duration = Duration::from_hours(1);
 /// Fewer bytes of entries are not worth a save.
 const SHRINK_BYTES_MIN: u64 = 64 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -51,7 +51,7 @@ use super::{run_id, Instance};
 
 const SESSIONS_MAX: usize = 4;
 /// The backup of a command that was killed or hangs is dropped after this time.
-const IDLE_MAX: Duration = Duration::from_secs(600);
+const IDLE_MAX: Duration = Duration::from_mins(10);
 
 struct Session {
     id: u64,

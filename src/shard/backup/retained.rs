@@ -14,7 +14,7 @@ use super::{local, IDLE_MAX, SESSIONS_MAX};
 use crate::shard::{run_id, Instance};
 
 /// The operator may have to fetch the parts of a cluster from one machine after another.
-const RETENTION: Duration = Duration::from_secs(3_600);
+const RETENTION: Duration = Duration::from_hours(1);
 
 pub(in crate::shard) enum Answer {
     Data(Vec<u8>),

@@ -14,7 +14,9 @@ impl Instance {
         let topology = &configuration.topology;
         let id = u16::try_from(site).ok().map(SiteId);
         let process = id.and_then(|id| topology.process_of_site(id)).map(|it| topology.process(it));
-        if let Some(id) = id.filter(|_| process.is_some_and(|it| it.role == Role::Learner)) {
+        if let Some(id) = id
+            && process.is_some_and(|it| it.role == Role::Learner)
+        {
             return Err(Error::Invalid(format!(
                 "set_preferred_leader: site {site} ({}) belongs to a learner; expected a voting \
                  site, or an id that is in no partition",

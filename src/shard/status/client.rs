@@ -100,7 +100,9 @@ impl Client {
         let State::Gets { answer, sent_bytes, is_sent, ignored_bytes } = &mut self.state else {
             return Ok(true);
         };
-        if let Some(body) = self.body.as_mut().filter(|_| *sent_bytes == answer.len()) {
+        if let Some(body) = self.body.as_mut()
+            && *sent_bytes == answer.len()
+        {
             answer.clear();
             *sent_bytes = 0;
             if body.take(PIECE_BYTES).read_to_end(answer)? == 0 {

@@ -105,6 +105,8 @@ impl fmt::Display for Fork {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use crate::shard::report::{Contradiction, Replica, Report, Snapshot, WaitsFor};
     use crate::shard::verdict::{health, Problem};
 
@@ -116,16 +118,10 @@ mod tests {
         let mut report = Report { replica, ..Report::default() };
         let expected = "The history of a, c contradicts that of b. The committed entries differ";
         let found = health(&[("b", Ok(&report))]);
-        assert!(
-            matches!(&found, Err(Problem::Failed(it)) if it.starts_with(expected)),
-            "{found:?}"
-        );
+        assert_matches!(&found, Err(Problem::Failed(it)) if it.starts_with(expected));
         report.shard_accepts_logs = true;
         let found = health(&[("b", Ok(&report))]);
-        assert!(
-            matches!(&found, Err(Problem::Diverged(it)) if it.starts_with(expected)),
-            "{found:?}"
-        );
+        assert_matches!(&found, Err(Problem::Diverged(it)) if it.starts_with(expected));
     }
 
     #[test]

@@ -83,7 +83,9 @@ pub fn check_stop(
     check_service(answers, accepts(answers) || is_stalled(answers))?;
     // With two leaders, neither assessment describes the shard.
     let leaders = reached(answers).filter(|(_, it)| it.role() == Some(Role::Leader)).count();
-    if let Some(fork) = Fork::find(answers).filter(|_| leaders > 1) {
+    if let Some(fork) = Fork::find(answers)
+        && leaders > 1
+    {
         return Err(Problem::NotYet(format!("Do not stop {} yet. {fork}", names.join(" and "))));
     }
     for name in names {
@@ -91,7 +93,9 @@ pub fn check_stop(
         let is_diverged = |(it, answer): (String, &Report)| {
             it == *name && answer.database_state == DatabaseState::Diverged
         };
-        if let Some(problem) = difference(answers).filter(|_| !reached(answers).any(is_diverged)) {
+        if let Some(problem) = difference(answers)
+            && !reached(answers).any(is_diverged)
+        {
             return Err(Problem::NotYet(format!("Do not stop {name}. {problem}")));
         }
         if let Some((_, problem)) = unrenewable_links(answers).find(|(it, _)| it == name) {

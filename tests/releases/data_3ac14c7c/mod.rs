@@ -4,6 +4,7 @@
 
 pub mod history;
 
+use std::assert_matches;
 use std::path::Path;
 
 use mako_raft::{Error, Shard};
@@ -53,6 +54,6 @@ fn a_compressed_cluster_of_format_6_opens_with_its_whole_history_and_takes_more(
     history::check_and_continue(CLUSTER, builders, end, |shards| {
         assert_eq!(shards.each_ref().map(lineage), ["729380b248b71a2d", "3dbf08175ab7e112"]);
         let alone = shards[0].backup_to(Vec::new(), TIMEOUT);
-        assert!(matches!(alone, Err(Error::Refused(why)) if why.contains("the cluster file")));
+        assert_matches!(alone, Err(Error::Refused(why)) if why.contains("the cluster file"));
     });
 }

@@ -3,6 +3,7 @@
 mod host;
 mod repair;
 
+use std::assert_matches;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
@@ -118,7 +119,7 @@ fn an_election_cancels_the_callbacks_and_a_replayed_entry_calls_none() {
         wait_for("the digests", || [&a, &b, &c].iter().all(|it| it.host.digests.load(SeqCst) == 2));
         shut_down_all([&a]);
         let result = check.join().unwrap();
-        assert!(matches!(result, Err(Error::Refused(_))), "{result:?}");
+        assert_matches!(result, Err(Error::Refused(_)));
     });
     wait_for("a new leader", || b.shard.is_leader() || c.shard.is_leader());
     for member in [&a, &b, &c] {
@@ -236,7 +237,7 @@ fn a_check_waits_for_a_live_scan_while_the_watermark_host_keeps_executing() {
     let slow_saves = |is_slow| [&b, &c].map(|it| it.host.saves_slowly.store(is_slow, SeqCst));
     a.under_load(|| {
         slow_saves(true);
-        assert!(matches!(a.shard.snapshot(Duration::ZERO), Err(Error::Unfinished(_))));
+        assert_matches!(a.shard.snapshot(Duration::ZERO), Err(Error::Unfinished(_)));
         let is_scanning = |it: &&Member| it.host.saves.load(SeqCst) == 1;
         let scanner = eventually(|| [&b, &c].into_iter().find(is_scanning).ok_or("no scan"));
         wait_for("the reason", || {

@@ -1,5 +1,6 @@
 //! A host of any kind that records its callbacks, and whose callbacks the test can hold.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::time::Duration;
@@ -143,6 +144,6 @@ impl Replica {
     pub fn lose(&self, number: u64) {
         self.host.numbers.lock().insert(number);
         let log = number.to_string() + &" ".repeat(1 << 20);
-        assert!(matches!(self.shard.submit(0, log.as_bytes()), Err(Error::Invalid(_))));
+        assert_matches!(self.shard.submit(0, log.as_bytes()), Err(Error::Invalid(_)));
     }
 }

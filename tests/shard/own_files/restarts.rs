@@ -1,5 +1,6 @@
 //! Restarts with files that are level with the Raft log, behind it, or ahead of it.
 
+use std::assert_matches;
 use std::path::PathBuf;
 
 use harness::copy;
@@ -186,7 +187,7 @@ fn lost_files_are_rebuilt_only_with_snapshots() {
         } else {
             // No load is coming, so the barrier does not wait for its timeout.
             let read = c.shard.read_barrier(2 * SOON).wait_timeout(SOON);
-            assert!(matches!(read, Err(Error::Unavailable(_))), "{read:?}");
+            assert_matches!(read, Err(Error::Unavailable(_)));
             assert!(c.host.ids(0).is_empty());
         }
         shut_down([&a.shard, &b.shard, &c.shard]);

@@ -2,6 +2,7 @@
 
 mod host;
 
+use std::assert_matches;
 use std::time::Duration;
 
 use harness::shard::{wait_for_voters, Layout, NAMES};
@@ -37,7 +38,7 @@ impl Replica {
     }
 
     fn request_snapshot(&self) {
-        assert!(matches!(self.shard.snapshot(Duration::ZERO), Err(Error::Unfinished(_))));
+        assert_matches!(self.shard.snapshot(Duration::ZERO), Err(Error::Unfinished(_)));
     }
 
     fn wait_for_status(&self, holds: impl Fn(&Value) -> bool) -> Value {

@@ -21,7 +21,7 @@ pub const ON_DISK: usize = 0;
 pub const IN_MEMORY: usize = 1;
 
 const WORKERS: usize = 2;
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 /// A shard serves once it has printed this many lines, of which each stands for 16 transactions.
 const REPORTS_OF_SERVICE: usize = 2;
 

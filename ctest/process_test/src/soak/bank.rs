@@ -39,7 +39,7 @@ struct Soak {
 pub fn run(plan: Plan, minutes: u64, seed: u64) {
     let undo = format!("undo={}", seed % 2);
     println!("seed {seed}, {undo}");
-    let plan = bank::plan(plan).knobs(&undo).rate(40).patience(Duration::from_secs(120));
+    let plan = bank::plan(plan).knobs(&undo).rate(40).patience(Duration::from_mins(2));
     let shard = plan.clone().start_compacted();
     let mut soak = Soak { plan, shard, injector: Injector::new(seed), preferred: None };
     let end = Instant::now() + Duration::from_secs(60 * minutes);

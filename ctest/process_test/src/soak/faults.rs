@@ -50,7 +50,7 @@ fn start(plan: Plan) -> Shard {
         .knobs(&format!("parts=2 ballast=500000 save_ms=400 load_ms=800 apply_ms={APPLY_MS}"))
         .set("log_memory_bytes", "2MiB")
         .set("log_disk_bytes", "1MiB")
-        .patience(Duration::from_secs(240))
+        .patience(Duration::from_mins(4))
         .start_compacted()
 }
 

@@ -21,7 +21,7 @@ pub fn run(plan: Plan) {
         .set("log_memory_bytes", "128MiB")
         .set("log_disk_bytes", "512MiB")
         .unset(&["queue_bytes", "election_ms", "busy_poll_us"])
-        .patience(Duration::from_secs(600))
+        .patience(Duration::from_mins(10))
         .start();
     let [leader, _, receiver] = shard.roles();
     let began = Instant::now();

@@ -23,7 +23,7 @@ pub fn run(plan: Plan) {
         .knobs(&format!("log_bytes=100 apply_ms={APPLY_MS}"))
         .unset(&["log_memory_bytes", "log_disk_bytes", "queue_bytes", "preferred_leader"])
         .unset(&["election_ms", "form_wait_ms", "busy_poll_us"])
-        .patience(Duration::from_secs(600))
+        .patience(Duration::from_mins(10))
         .start();
     // In memory, every restart loses everything.
     let faults =

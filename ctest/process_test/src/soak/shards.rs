@@ -29,7 +29,7 @@ enum Fault {
 pub fn run(plan: Plan, count: u16, minutes: u64, seed: u64) {
     use Fault::*;
     println!("seed {seed}");
-    let plan = shards::plan(plan).rate(10).patience(Duration::from_secs(120));
+    let plan = shards::plan(plan).rate(10).patience(Duration::from_mins(2));
     let mut faults =
         vec![(Kill, 4), (Freeze, 2), (LoseRegion, 2), (KillTwoLeaders, 2), (Transfer, 2)];
     faults.extend([ShutDown, Maintenance, Wipe, Snapshot, Check, Backup].map(|fault| (fault, 1)));

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::ops::Range;
 use std::sync::{mpsc, Arc};
 use std::time::Duration;
@@ -103,7 +104,7 @@ fn run(
 fn a_shutdown_resumes_a_paused_host_once_the_callbacks_have_returned() {
     let (calls, reports) = run(&directed(1), |_, _| ());
     assert_eq!(calls, ["gained", "pause", "wait", "resume"]);
-    assert!(matches!(reports[..], [Paused(_)]));
+    assert_matches!(reports[..], [Paused(_)]);
 }
 
 #[test]

@@ -107,7 +107,9 @@ impl Chunks {
             Some(Sealed::Ready(chunk)) => Some(chunk),
             Some(Sealed::Compressing(job)) => {
                 let (is_done, chunk) = (job.is_done(), job.chunk());
-                if let Some(compressor) = self.compressor.as_mut().filter(|_| is_done) {
+                if let Some(compressor) = self.compressor.as_mut()
+                    && is_done
+                {
                     compressor.learn(&chunk);
                 }
                 Some(chunk)

@@ -2,6 +2,8 @@ mod allowance;
 mod compression;
 mod watchers;
 
+use std::assert_matches;
+
 use super::chunks::CHUNK_BYTES;
 use super::*;
 use crate::ids::{ProcessId, RunId};
@@ -202,7 +204,7 @@ fn a_wait_ends_with_a_leadership_even_when_the_next_logs_are_kept_at_once() {
         intake.set_gate(Gate::Closed { leader: Some(ProcessId(4)) });
         intake.set_gate(Gate::Queue);
         intake.release(5 + PER_LOG_BYTES);
-        assert!(matches!(blocked.recv_timeout(SOON), Ok(Err(Refusal::NotLeader(_)))));
+        assert_matches!(blocked.recv_timeout(SOON), Ok(Err(Refusal::NotLeader(_))));
         assert!(intake.submit(b"of the next one").is_ok());
     }
 }
@@ -437,16 +439,16 @@ fn wakes(tasks: &[Arc<Task>; 2]) -> [usize; 2] {
 fn a_submission_that_may_not_wait_is_refused_at_a_full_queue_and_during_a_transfer() {
     for log in [vec![1], vec![1; 20_000]] {
         let (intake, ..) = full_with_tasks();
-        assert!(matches!(
+        assert_matches!(
             intake.try_submit(&log, &mut Attempt::default()),
             Err(Refusal::QueueFull { waited_ms: 0, .. })
-        ));
+        );
         intake.release(100_000);
         intake.set_gate(Gate::Hold);
-        assert!(matches!(
+        assert_matches!(
             intake.try_submit(&log, &mut Attempt::default()),
             Err(Refusal::QueueFull { queued_bytes: 0, .. })
-        ));
+        );
         intake.set_gate(Gate::Open);
         assert_eq!(
             (intake.try_submit(&log, &mut Attempt::default()), intake.ledger.counters(0).refused),

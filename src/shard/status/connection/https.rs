@@ -121,7 +121,9 @@ impl Read for HttpsStream {
         let received = session.receive(&self.socket, &mut BytesMut::new(), bytes);
         // The errors of the socket have other kinds than those of TLS.
         let refusal = received.as_ref().err().filter(|error| error.kind() == ErrorKind::Other);
-        if let Some(error) = refusal.filter(|_| session.is_handshaking()) {
+        if let Some(error) = refusal
+            && session.is_handshaking()
+        {
             self.tls.log.failed(self.client, &error.to_string());
         }
         // The next message of the handshake, or an alert. A failure shows in a later call.

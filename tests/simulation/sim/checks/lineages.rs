@@ -113,8 +113,9 @@ pub(super) fn check_event(world: &mut World, id: LifeId, event: &Event) -> Check
             // A crash may still undo a lineage that is not on disk, and nobody has seen it.
             let machine = &world.machines[life.machine];
             let is_lasting = !machine.has_disk || machine.disk().lineage() == life.lineage;
-            if let Some((lineage, member)) =
-                life.lineage.zip(life.member).filter(|_| is_lasting && term == life.status.term)
+            if let Some((lineage, member)) = life.lineage.zip(life.member)
+                && is_lasting
+                && term == life.status.term
             {
                 if has_forgotten_other_voters(world, life) {
                     world.cx.shards[shard].exceed_tolerance();

@@ -173,7 +173,9 @@ impl CommittedLog {
     /// A host has loaded the logs up to `slot`, which may come from an earlier generation.
     pub fn loaded(&mut self, lineage: u64, partition: usize, slot: u64) {
         let is_ahead = slot > self.stream_len(lineage, partition);
-        if let Some(inherited) = self.prefix(lineage, partition, slot).filter(|_| is_ahead) {
+        if let Some(inherited) = self.prefix(lineage, partition, slot)
+            && is_ahead
+        {
             self.streams.insert((lineage, partition), inherited.to_vec());
         }
     }

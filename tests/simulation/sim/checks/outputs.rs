@@ -107,7 +107,9 @@ fn deliver(
     ensure(is_own || !account.announced || is_deposed, EARLIER_LOGS_COME_FIRST, || {
         format!("p{}, partition {partition}: slot {slot} of another run", life.machine)
     })?;
-    if let Some(ledger) = threads.host.ledger_mut().filter(|_| is_own) {
+    if let Some(ledger) = threads.host.ledger_mut()
+        && is_own
+    {
         ledger.check_reads(logs, account.last_foreign(partition))?;
         cx.shard().served_us = cx.shard().served_us.max(accepted_us);
     }

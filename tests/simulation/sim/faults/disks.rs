@@ -76,7 +76,9 @@ pub fn limit_space(world: &mut World, machine: MachineId) -> Struck {
     let free_segments = world.cx.random.scale(3, 32);
     world.machines[machine].limit_space(Some(free_segments));
     let is_frozen = world.machines[machine].has_disk && world.awake(machine).is_none();
-    if let Some(id) = world.machines[machine].process.filter(|_| is_frozen) {
+    if let Some(id) = world.machines[machine].process
+        && is_frozen
+    {
         world.lives[id].learn_free_space(world.machines[machine].disk().readings());
     }
     world.ask(machine, |_| ());

@@ -296,8 +296,8 @@ impl Ledger {
     /// An excused snapshot records exactly how it differs from a replay.
     pub fn save(&self, partition: usize, is_excused: bool, cx: &mut Context) -> Vec<u8> {
         let (mut table, lineage) = (self.table(partition), cx.here.lineage);
-        if let Some(replay) =
-            cx.shard().log.replay(lineage, partition, table.slot).filter(|_| is_excused)
+        if let Some(replay) = cx.shard().log.replay(lineage, partition, table.slot)
+            && is_excused
         {
             table.excused = table.state.then(replay.inverse());
         }

@@ -78,7 +78,9 @@ pub fn initialize(world: &mut World, machine: MachineId) -> Struck {
 /// Returns whether the replica has agreed.
 pub fn lift_halt(world: &mut World, machine: MachineId) -> bool {
     let is_lifted = super::command(world, machine, "LiftHalt", Replica::lift_halt);
-    if let Some(id) = world.machines[machine].process.filter(|_| is_lifted) {
+    if let Some(id) = world.machines[machine].process
+        && is_lifted
+    {
         world.cx.shards[SHARD].history.resumed(&world.lives[id]);
         world.cx.count(Count::LiftedHalt);
     }
@@ -344,8 +346,9 @@ pub fn render_for_another_size(world: &mut World, _: MachineId) -> Struck {
             false => {}
         }
         start_within(world, 2_000, machine);
-        if let Some((via, _)) =
-            member.as_ref().filter(|_| !lists(&table, machine) && world.cx.random.chance(600))
+        if let Some((via, _)) = member.as_ref()
+            && !lists(&table, machine)
+            && world.cx.random.chance(600)
         {
             request(
                 world,

@@ -53,7 +53,9 @@ pub(super) fn collect(world: &mut World, from: MachineId) -> Checked {
         // A call belongs to a connection, so it never reaches a later incarnation.
         let receiver =
             world.machines[call.to].process.filter(|_| !world.network.is_cut(from, call.to));
-        if let Some(receiver) = receiver.filter(|_| !is_unlucky(world, 4)) {
+        if let Some(receiver) = receiver
+            && !is_unlucky(world, 4)
+        {
             if matches!(call.body, Body::Install { .. }) && is_unlucky(world, 10) {
                 world.late_calls.push((receiver, call));
                 continue;

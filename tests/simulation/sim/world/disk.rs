@@ -510,8 +510,9 @@ impl Disk {
         // A failure that did not strike is forgotten by the next boot only.
         let mut power_fails = std::mem::take(&mut self.armed) || random.chance(700);
         let batch = std::mem::take(&mut self.pending);
-        if let Some(log) =
-            self.log.take().as_mut().filter(|_| !batch.is_empty() && random.chance(500))
+        if let Some(log) = self.log.take().as_mut()
+            && !batch.is_empty()
+            && random.chance(500)
         {
             power_fails = true;
             self.files.stop_at(random.within(1, 4));

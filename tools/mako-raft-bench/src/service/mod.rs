@@ -19,7 +19,7 @@ use crate::scratch::Scratch;
 pub use replica::{run as run_replica, ReplicaOptions};
 
 /// Without back-pressure, a failover takes nine times as long as the overload has lasted.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 const FAILOVER_GOAL_MS: f64 = 2_000.0;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -420,7 +420,7 @@ fn an_interrupted_deletion_raises_no_alarm_and_loses_nothing() {
 #[test]
 fn the_status_and_the_metrics_follow_what_can_be_restored() {
     let (files, now) = (Files::new(), time::now() / 1_000);
-    let status = || report::status(&files.archive, Duration::from_secs(180), time::now());
+    let status = || report::status(&files.archive, Duration::from_mins(3), time::now());
     assert_eq!(status().unwrap_err().status(), 3);
     files.add_chain(1, now - 600..=now - 599, &[now - 600]);
     files.add_chain(2, now - 9..=now - 8, &[]);

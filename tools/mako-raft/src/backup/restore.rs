@@ -39,7 +39,9 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let Written { summary, place } =
         write_log(replay, &staging.path(), options, cluster_name, progress.as_mut())?;
     drop(progress);
-    if let Some(place) = place.as_ref().filter(|_| is_cut_alone) {
+    if let Some(place) = place.as_ref()
+        && is_cut_alone
+    {
         return Err(in_backup(format!(
             "it is from {place}, and all shards of a cluster must stop together; restore the \
              cluster's archive with --time. Nothing was changed"

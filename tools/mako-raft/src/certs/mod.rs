@@ -27,11 +27,11 @@ use directory::Owner;
 const CA: &str = "ca";
 const CLUSTER_CA: &str = "cluster-ca.pem";
 const CA_NAME_PREFIX: &str = "mako-raft CA ";
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 /// Twenty years, so that a renewed certificate does not outlive its CA.
 const CA_DAYS_MIN: u32 = 7_305;
 /// A certificate is valid from this long ago, in case another machine's clock is behind.
-const CLOCK_MARGIN: Duration = Duration::from_secs(60 * 60);
+const CLOCK_MARGIN: Duration = Duration::from_hours(1);
 
 /// The two files of one certificate.
 struct Pair {

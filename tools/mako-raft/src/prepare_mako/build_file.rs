@@ -109,7 +109,9 @@ impl<'a> BuildFile<'a> {
             {
                 misfit(command, "put this use of `MakoRaft::` inside `if(MAKO_USE_RAFT)`");
             }
-            if let Some(name) = applications.shared_by(command).filter(|_| !command.is_guarded) {
+            if let Some(name) = applications.shared_by(command)
+                && !command.is_guarded
+            {
                 misfit(command, &format!("put this use of `{name}` inside `if({OPTION})`"));
             }
         }

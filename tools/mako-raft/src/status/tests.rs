@@ -1,5 +1,7 @@
 //! The judgements of `status`, with made-up answers.
 
+use std::assert_matches;
+
 use serde_json::{json, Value};
 
 use super::{printable, Unfinished};
@@ -70,9 +72,9 @@ fn divergence_outranks_a_missing_replica_but_not_an_outage() {
         ("p2", Ok(in_state("follower", "diverged"))),
         ("p3", Err("connection refused".to_owned())),
     ];
-    assert!(matches!(health(&answers), Err(Unfinished::Diverged(text)) if text.contains("p2")));
+    assert_matches!(health(&answers), Err(Unfinished::Diverged(text)) if text.contains("p2"));
     answers[0].1.as_mut().unwrap()["shard_accepts_logs"] = false.into();
-    assert!(matches!(health(&answers), Err(Unfinished::Failed(_))));
+    assert_matches!(health(&answers), Err(Unfinished::Failed(_)));
 }
 
 #[test]
@@ -83,11 +85,11 @@ fn two_active_lineages_are_a_split() {
         Ok(answer)
     };
     let mut answers = [("p1", member("leader", "a")), ("p2", member("leader", "b"))];
-    assert!(matches!(health(&answers), Err(Unfinished::Split(_))));
+    assert_matches!(health(&answers), Err(Unfinished::Split(_)));
     let groups = "lineage a (generation 2: p1) and lineage b (generation 2: p2)";
     assert!(described(&answers).contains(groups));
     answers[1].1 = member("superseded", "b");
-    assert!(matches!(health(&answers), Err(Unfinished::NotYet(_))));
+    assert_matches!(health(&answers), Err(Unfinished::NotYet(_)));
     answers[1].1 = member("follower", "a");
     health(&answers).unwrap();
 }
@@ -98,7 +100,7 @@ fn a_rival_that_the_files_do_not_list_is_a_split() {
     leader["replica"]["lineage"] = json!({ "id": "a", "generation": 1 });
     leader["replica"]["rival"] = "b".into();
     let answers = [("p1", Ok(leader))];
-    assert!(matches!(health(&answers), Err(Unfinished::Split(_))));
+    assert_matches!(health(&answers), Err(Unfinished::Split(_)));
     assert!(described(&answers).contains("and lineage b (reached by p1)"));
 }
 
@@ -123,7 +125,7 @@ fn the_words_of_a_later_release_are_shown_but_not_taken_for_healthy() {
     let answers = [("p1", Ok(in_state("leader", "clean"))), ("p2", Ok(in_state("spare", "cold")))];
     let text = described(&answers);
     assert!(text.contains("spare") && text.contains("cold"), "{text}");
-    assert!(matches!(health(&answers), Err(Unfinished::NotYet(_))));
+    assert_matches!(health(&answers), Err(Unfinished::NotYet(_)));
 }
 
 #[test]
@@ -163,10 +165,7 @@ fn assert_p2_does_not_count(answers: &Answers<'_>, reason: &str) {
     let text = described(answers);
     assert!(text.contains("Failure tolerance: 0 replicas.") && text.contains(reason), "{text}");
     for result in [health(answers), can_stop(answers, "p1").map(drop)] {
-        assert!(
-            matches!(&result, Err(Unfinished::NotYet(why)) if why.contains(reason)),
-            "{result:?}"
-        );
+        assert_matches!(&result, Err(Unfinished::NotYet(why)) if why.contains(reason));
     }
     assert_eq!(can_stop(answers, "p2").unwrap(), "p2 can be stopped.\n");
 }
@@ -229,9 +228,9 @@ fn a_diverged_voter_can_be_stopped_but_nothing_can_without_the_leader() {
     let mut answers = shard();
     answer(&mut answers, 2)["database_state"] = "diverged".into();
     can_stop(&answers, "p2").unwrap();
-    assert!(matches!(can_stop(&answers, "p1"), Err(Unfinished::NotYet(_))));
+    assert_matches!(can_stop(&answers, "p1"), Err(Unfinished::NotYet(_)));
     answers[0].1 = Err("connection refused".to_owned());
-    assert!(matches!(can_stop(&answers, "p2"), Err(Unfinished::NotYet(_))));
+    assert_matches!(can_stop(&answers, "p2"), Err(Unfinished::NotYet(_)));
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn a_backup_of_a_stopped_replica_gives_the_age_of_its_log() {
     shard.until(0, &["backup", "-P", "p1", "-o", "-"], &[]);
     drop(running);
     let segment = fs::File::open(first_segment(&shard.path("p1"))).unwrap();
-    segment.set_modified(SystemTime::now() - Duration::from_secs(5 * 3600)).unwrap();
+    segment.set_modified(SystemTime::now() - Duration::from_hours(5)).unwrap();
     shard.expect(0, &["backup", "-r", &shard.argument("p1"), "-o", "-"], "last modified 5 h");
 }
 

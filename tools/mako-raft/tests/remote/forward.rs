@@ -23,7 +23,9 @@ impl Forward {
             for client in listener.incoming().flatten() {
                 shared.connections.fetch_add(1, SeqCst);
                 let delay = Duration::from_millis(shared.delay_ms.load(SeqCst));
-                if let Some(target) = target.clone().filter(|_| !shared.is_broken.load(SeqCst)) {
+                if let Some(target) = target.clone()
+                    && !shared.is_broken.load(SeqCst)
+                {
                     thread::spawn(move || relay(&client, target, delay));
                 }
             }

@@ -50,7 +50,9 @@ impl Host for Idle {
     }
 
     fn start_executing(&self, start: ExecutionStart) {
-        if let Some(cluster) = self.cluster.get().filter(|_| start.epoch == 0) {
+        if let Some(cluster) = self.cluster.get()
+            && start.epoch == 0
+        {
             cluster.finish_load();
         }
     }

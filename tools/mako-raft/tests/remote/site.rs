@@ -189,7 +189,7 @@ raft:
         };
         own.subject_alt_names = vec![SanType::URI(uri.try_into().unwrap())];
         let now = rcgen::date_time_ymd(1970, 1, 1) + SystemTime::UNIX_EPOCH.elapsed().unwrap();
-        let day = Duration::from_secs(24 * 60 * 60);
+        let day = Duration::from_hours(24);
         own.not_before = now - day * age_days;
         own.not_after = own.not_before + day * 365;
         let signed =

@@ -1,5 +1,6 @@
 //! What a new process is given, and what the operator is told if it lacks something.
 
+use std::assert_matches;
 use std::io::Write;
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ fn a_new_process_inherits_the_name_and_needs_a_data_directory() {
     let a = found(&layout);
     let read = || config::from_files(&[layout.path("b.yml").display().to_string()], "b").unwrap();
     let refused = Shard::start(read(), Arc::new(Text::default())).err();
-    assert!(matches!(&refused, Some(Error::Invalid(why)) if why.contains("raft.data_dir")));
+    assert_matches!(&refused, Some(Error::Invalid(why)) if why.contains("raft.data_dir"));
     assert_eq!(read().settings.bootstrap, Some(BootstrapMode::Manual));
     until(&layout, 0, "config check b.yml", "which this process lacks");
     let mut file = std::fs::File::options().append(true).open(layout.path("b.yml")).unwrap();

@@ -64,7 +64,10 @@ pub fn resolve(
 
     let shard_name = files.settings.shard_name.clone();
     let is_durable = files.settings.data_dir.is_some();
-    if let Some(found) = saved.first().filter(|_| is_process && is_durable) {
+    if let Some(found) = saved.first()
+        && is_process
+        && is_durable
+    {
         check_name(found, shard_name.as_ref())?;
     }
 

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::path::Path;
 
 use super::*;
@@ -163,7 +164,7 @@ fn rewriting_keeps_the_other_sections_and_their_comments() {
 fn a_section_that_cannot_be_copied_is_reported() {
     let files = Files::with("{site: {server: [['a:1']]}, host: {a: h}, raft: {tick_ms: 20}}");
     let rewritten = rewrite(&[files.path("a.yml")], &changed()).unwrap();
-    assert!(matches!(&rewritten.omitted[..], [only] if only.starts_with("raft of")));
+    assert_matches!(&rewritten.omitted[..], [only] if only.starts_with("raft of"));
     assert_eq!(rewritten.text, render(&changed()));
 }
 

@@ -1,5 +1,7 @@
 //! Files as editors save them and as people write them by hand.
 
+use std::assert_matches;
+
 use super::{Files, SHARD};
 use crate::config::hosts;
 use crate::config::topology::Topology;
@@ -85,7 +87,7 @@ fn a_scalar_keeps_its_spelling() {
         let Value::Mapping(entries) = &root.value else { panic!("{root:?}") };
         for key in ["a", "b", "d", word] {
             let value = &entries.iter().find(|it| it.key == key).expect(key).value.value;
-            assert!(matches!(value, Value::Scalar(it) if it == word), "{word}: {value:?}");
+            assert_matches!(value, Value::Scalar(it) if it == word, "{word}: {value:?}");
         }
     }
 }

@@ -296,7 +296,9 @@ impl Bootstrap {
             return true;
         }
         // The designated process hears of the command, and should be the first leader.
-        if let Some((given, _)) = self.init.filter(|_| self.has_init(view.now)) {
+        if let Some((given, _)) = self.init
+            && self.has_init(view.now)
+        {
             let wait_ms = config.designated.map_or(0, |_| INIT_PATIENCE_MS);
             return view.ms_since(given.max(since)) >= wait_ms;
         }

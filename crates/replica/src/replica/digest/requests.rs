@@ -43,7 +43,9 @@ impl Requests {
         if self.0.get(&id).is_some_and(|it| is_waiting(it) && Some(it.leader) != leader) {
             self.0.remove(&id);
         }
-        if let Some(leader) = leader.filter(|_| view.refusal.is_none()) {
+        if let Some(leader) = leader
+            && view.refusal.is_none()
+        {
             let progress = CheckProgress::Pending("the leader's answer".to_owned());
             self.0.entry(id).or_insert(Request {
                 leader,

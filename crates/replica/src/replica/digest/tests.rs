@@ -1,5 +1,6 @@
 //! Three sets of components, with a clock and a log that the test controls.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 
 use crate::ids::{LogIndex, PartitionId, ProcessId, Term};
@@ -149,7 +150,7 @@ fn the_leader_stops_only_from_when_all_are_ready_until_it_has_its_own_digest() {
     shard.replicas[0].view.local.is_still = false;
     shard.replicas[2].view.local.delay = Some("it is saving a snapshot");
     let progress = (0..600).map(|_| shard.ask()).collect::<Vec<_>>().pop();
-    assert!(matches!(progress, Some(CheckProgress::Pending(it)) if it.contains("is saving")));
+    assert_matches!(progress, Some(CheckProgress::Pending(it)) if it.contains("is saving"));
     assert!(!shard.is_leader_paused());
     shard.replicas[2].view.local.delay = None;
     shard.ask();

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use raft::eraftpb::{Message, MessageType};
 use raft::StateRole;
 use rand::rngs::SmallRng;
@@ -174,10 +176,10 @@ fn a_member_that_abstains_never_campaigns_but_forgets_a_silent_leader() {
 fn a_member_defers_to_a_longer_log_once_per_commit() {
     let mut member = Member::surveying();
     member.election.survey_answered(PEER, &fitness(6, true), &member.view);
-    assert!(matches!(member.poll()[..], [Action::Log(_), Action::RestartTimer]));
+    assert_matches!(member.poll()[..], [Action::Log(_), Action::RestartTimer]);
     assert!(member.ticks_to_campaign() >= TIMEOUT_TICKS);
     member.raft().commit = LogIndex(5);
-    assert!(matches!(member.next_actions().unwrap().1[0], Action::Send(..)));
+    assert_matches!(member.next_actions().unwrap().1[0], Action::Send(..));
 }
 
 #[test]

@@ -188,7 +188,9 @@ impl Leading {
             let peer = peers.get(process);
             let is_witness = peer.and_then(|peer| peer.report).is_some_and(|it| it.is_witness);
             let member = peer.and_then(|peer| peer.member_in(node.lineage().id));
-            if let Some(member) = member.filter(|_| is_witness || advert.holds_backlog()) {
+            if let Some(member) = member
+                && (is_witness || advert.holds_backlog())
+            {
                 self.backlogged.insert(member, node.matched(member));
             }
         }

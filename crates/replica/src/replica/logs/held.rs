@@ -97,7 +97,9 @@ impl BufferSpill {
     }
 
     fn pop(&mut self) -> io::Result<Bytes> {
-        if let Some(first) = self.spill.first().filter(|_| self.read_ahead.is_empty()) {
+        if let Some(first) = self.spill.first()
+            && self.read_ahead.is_empty()
+        {
             self.read_ahead = self.spill.read(first, READ_BYTES)?.into();
         }
         let entry = self.read_ahead.pop_front().ok_or(io::ErrorKind::UnexpectedEof)?;
@@ -210,7 +212,9 @@ impl HeldLogs {
 
     /// Takes all items. The bytes of their logs must not be used.
     pub fn clear(&mut self) -> Vec<Item> {
-        if let Some(spill) = self.spill.as_mut().filter(|_| !self.queue.is_empty()) {
+        if let Some(spill) = self.spill.as_mut()
+            && !self.queue.is_empty()
+        {
             spill.spill.release_through(u64::MAX);
             spill.read_ahead.clear();
         }

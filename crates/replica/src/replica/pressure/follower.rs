@@ -87,7 +87,9 @@ impl FollowerWatch {
         let ended = self.lag.take_if(|lag| lag.index != index).filter(|lag| lag.index < index);
         self.stalled_ms = if self.lag.is_some() { self.stalled_ms + view.elapsed_ms } else { 0 };
         self.marks.note(view.now, delay_ms, view.delivered, view.commit);
-        if let Some(end) = self.marks.recent_end().filter(|_| !self.marks.keeps_delivering(index)) {
+        if let Some(end) = self.marks.recent_end()
+            && !self.marks.keeps_delivering(index)
+        {
             let owner = self.lag.map_or_else(|| owner(LogIndex(index.0 + 1)), |lag| lag.owner);
             self.lag = Some(Lag { index, owner, is_behind_leader: index < end });
         }

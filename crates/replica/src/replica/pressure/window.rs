@@ -123,7 +123,9 @@ impl Window {
             (self.passed, self.applied) = (batch.total, batch.total);
             self.batches.pop_front();
         }
-        if let Some((proposed, committed_at)) = latest.filter(|_| self.applied != before) {
+        if let Some((proposed, committed_at)) = latest
+            && self.applied != before
+        {
             self.progressed_at = now;
             self.measure(proposed, committed_at, rule, now);
         }

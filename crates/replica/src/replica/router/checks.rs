@@ -130,7 +130,9 @@ impl Replica {
         match action {
             Action::Send(to, message) => {
                 let is_connected = self.peers.get(to).is_some_and(|peer| peer.run.is_some());
-                if let Some(lineage) = self.lineage_id().filter(|_| is_connected) {
+                if let Some(lineage) = self.lineage_id()
+                    && is_connected
+                {
                     self.send(to, PeerMessage::Check(lineage, Box::new(message)));
                 }
             }

@@ -349,7 +349,9 @@ impl Replica {
         self.cluster_waits_since =
             problem.as_ref().map(|_| self.cluster_waits_since.unwrap_or(now));
         let has_lasted = |since| now.millis_since(since) >= WARN_AFTER_MS;
-        if let Some(text) = problem.filter(|_| self.cluster_waits_since.is_some_and(has_lasted)) {
+        if let Some(text) = problem
+            && self.cluster_waits_since.is_some_and(has_lasted)
+        {
             self.warn("cluster", text);
         }
     }

@@ -66,7 +66,9 @@ impl Replica {
         // A lower id belongs to a removed process, and a higher one was given out by a later table.
         let is_newer = self.registry.current().is_none_or(|table| process.0 >= table.next_process);
         let now = self.now();
-        if let Some(bootstrap) = self.phase.bootstrap_mut().filter(|_| is_newer) {
+        if let Some(bootstrap) = self.phase.bootstrap_mut()
+            && is_newer
+        {
             bootstrap.stranger_dialled(now);
         }
     }
@@ -120,7 +122,9 @@ impl Replica {
         // A removed or replaced process has no say, even if it was forced to continue alone.
         let is_peer = self.peers.get(from).is_some() && !self.is_replaced_peer(from, standing);
         if ours.id == theirs.id {
-            if let Some(creation) = details.creation.filter(|_| is_peer) {
+            if let Some(creation) = details.creation
+                && is_peer
+            {
                 // The last tick may be long ago, which would make the lineage seem older.
                 let moment = self.clock.moment();
                 self.with_seniority(|seniority| seniority.merge(creation, moment));

@@ -106,7 +106,9 @@ impl Replica {
         self.disk.tick(held_up_at.or(outrun_at));
         let minority_ms = held_up_at.is_none().then_some(self.config.timing.absent_ms);
         let reason = self.disk.reason_to_step_down(self.election_timeout.ms(), minority_ms);
-        if let Some(text) = reason.filter(|_| self.leads()) {
+        if let Some(text) = reason
+            && self.leads()
+        {
             self.log(Severity::Warning, text);
             self.step_down();
         }

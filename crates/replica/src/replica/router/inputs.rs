@@ -205,7 +205,9 @@ impl Replica {
         match (&mut self.phase, member) {
             (Phase::Bootstrapping(bootstrap), _) => bootstrap.link_changed(peer),
             (Phase::Member(node), Some(member)) => {
-                if let Some(peer) = self.peers.get_mut(peer).filter(|_| node.is_leader()) {
+                if let Some(peer) = self.peers.get_mut(peer)
+                    && node.is_leader()
+                {
                     peer.progress.observe_disconnection(node.matched(member), now);
                 }
                 node.unreachable(member);

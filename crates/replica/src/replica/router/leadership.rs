@@ -68,7 +68,9 @@ impl Replica {
                     self.retention.begin_leadership();
                     self.host.elected();
                     let is_announced = self.host.is_announced();
-                    if let Some(cluster) = self.cluster.as_mut().filter(|_| !is_announced) {
+                    if let Some(cluster) = self.cluster.as_mut()
+                        && !is_announced
+                    {
                         cluster.follow();
                     }
                     let leading = Leading::new(node, self.dispatcher.processed_index(), now);
@@ -360,7 +362,9 @@ impl Replica {
 
     fn prepare_transfer(&mut self, target: Option<Target>) {
         let to = target.map(|target| target.process);
-        if let Some(node) = self.phase.node().filter(|_| to.is_some()) {
+        if let Some(node) = self.phase.node()
+            && to.is_some()
+        {
             self.snapshots.set_outrun_peers(transfer::outrun_peers(node, &self.peers));
         }
         let is_ready =

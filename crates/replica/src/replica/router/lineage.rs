@@ -186,7 +186,9 @@ impl Replica {
         let is_first = peer.standing.replace(standing.clone()).is_none();
         peer.declarations = Declarations::of(&standing);
         peer.standing_heard = self.clock.last_tick();
-        if let Some(node) = self.phase.node().filter(|_| is_first) {
+        if let Some(node) = self.phase.node()
+            && is_first
+        {
             self.election.member_connected(node.term(), self.clock.last_tick());
         }
         self.contacts.forget(from, standing.address());

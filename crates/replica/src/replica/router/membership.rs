@@ -329,7 +329,9 @@ impl Replica {
         let last = node.last_index();
         let lag = awaited.map(|it| Lag { learner: it.id, matched: node.matched(it.id), last });
         let begins = leading.pacing.tick(lag, election_ms, now);
-        if let Some(learner) = awaited.filter(|_| begins) {
+        if let Some(learner) = awaited
+            && begins
+        {
             let text = format!(
                 "slowing submitters down until {} has caught up and votes: the load exceeds what \
                  it can take",

@@ -50,7 +50,9 @@ impl Replica {
         let (own, now) = (self.dispatcher.held_index(), self.now());
         let abandoned = self.retention.decide(own, &others, gone, is_full, patience_ms, now);
         // With the log on disk, that member loses nothing.
-        if let Some(member) = abandoned.filter(|_| !is_on_disk) {
+        if let Some(member) = abandoned
+            && !is_on_disk
+        {
             let text = format!(
                 "no longer waiting for {member}, which has kept the log at its memory limit for \
                  too long; it becomes a witness if it needs a compacted entry. Check its callbacks \

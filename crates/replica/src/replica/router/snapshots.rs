@@ -401,7 +401,9 @@ impl Replica {
 
     fn warn_of_unreported_files(&mut self) {
         let overdue = self.compactor.overdue_report(self.dispatcher.delivered_index());
-        if let Some((partition, slot)) = overdue.filter(|_| self.has_database()) {
+        if let Some((partition, slot)) = overdue
+            && self.has_database()
+        {
             let text = format!(
                 "the log on disk cannot be compacted, because the host has reported its own files \
                  only through slot {slot} of partition {partition}; call set_persisted whenever \

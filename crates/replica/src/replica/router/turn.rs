@@ -86,7 +86,9 @@ impl Replica {
         self.update_replay_floor();
         self.finish_pressure_tick();
         self.flush(out);
-        if let Some(node) = self.node().filter(|_| cfg!(debug_assertions)) {
+        if let Some(node) = self.node()
+            && cfg!(debug_assertions)
+        {
             self.dispatcher.validate(node);
             self.host.validate(self.host_view());
         }

@@ -274,7 +274,9 @@ impl Saver {
         self.backoff.poll(view.applied, view.now);
         self.poll_commit(view, out);
         let is_queued = self.draft().is_some_and(|draft| view.processed < draft.start.index);
-        if let Some(save) = self.save.as_mut().filter(|_| is_queued) {
+        if let Some(save) = self.save.as_mut()
+            && is_queued
+        {
             save.queued_ms = view.ms_since(save.since);
         }
         let idle_ms = view.ms_since(self.last_progress);

@@ -99,7 +99,9 @@ pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
 pub fn explain(view: &View, what: WaitsFor, lasted_ms: u64) -> String {
     // The usual remedies for these would discard data.
     let is_stranded = view.shard.exclusion.is_some() || what == WaitsFor::Majority;
-    if let Some(advice) = explain_contradiction(view).filter(|_| is_stranded) {
+    if let Some(advice) = explain_contradiction(view)
+        && is_stranded
+    {
         return advice;
     }
     if let Some(exclusion) = view.shard.exclusion {

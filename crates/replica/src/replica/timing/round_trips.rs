@@ -92,7 +92,9 @@ impl RoundTrips {
         };
         self.took.record(Duration::from_micros(now.0 - asked.0));
         let took_ms = now.millis_since(asked);
-        if let Some(last) = self.took_ms.back_mut().filter(|_| asked < self.ended) {
+        if let Some(last) = self.took_ms.back_mut()
+            && asked < self.ended
+        {
             *last = took_ms.min(*last);
             return;
         }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::context::Follower;
 use super::{Action, Resignation, Target, Transfer, View};
 use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
@@ -116,7 +118,7 @@ fn a_preferred_leader_that_is_not_ready_is_not_chosen() {
     }
     let mut view = view();
     report(&mut view.followers[1]).lost_accepted = true;
-    assert!(matches!(first_plan(&view)[..], [Action::Warn(..), Action::Prepare(None)]));
+    assert_matches!(first_plan(&view)[..], [Action::Warn(..), Action::Prepare(None)]);
 }
 
 #[test]

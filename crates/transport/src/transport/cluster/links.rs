@@ -299,7 +299,9 @@ impl ClusterLinks {
                 link.has_old_certificate = true;
             }
             let is_doubtful = link.take_silence(now) || has_new_files && link.hello.is_some();
-            if let Some(key) = link.target.as_ref().filter(|_| is_doubtful) {
+            if let Some(key) = link.target.as_ref()
+                && is_doubtful
+            {
                 self.targets.redial(key);
             }
         }
@@ -384,8 +386,9 @@ impl ClusterLinks {
             (ClusterMessage::Hello(hello), ..) => self.handle_hello(slot, hello, now)?,
             (ClusterMessage::Subscribe(is_subscribed), None, true) => {
                 link.is_subscribed = is_subscribed;
-                if let Some(report) =
-                    self.report.as_ref().filter(|_| is_subscribed && link.is_served())
+                if let Some(report) = self.report.as_ref()
+                    && is_subscribed
+                    && link.is_served()
                 {
                     link.send(&report_frame(report))?;
                 }
@@ -470,7 +473,9 @@ impl ClusterLinks {
     }
 
     fn report_end(&mut self, target: Option<&Key>, end: End, now: Time, events: &mut EventQueue) {
-        if let Some(key) = target.filter(|_| !matches!(end, End::Replaced)) {
+        if let Some(key) = target
+            && !matches!(end, End::Replaced)
+        {
             self.targets.ended(key, matches!(end, End::NeedsPlaintext), now);
             if let End::Lost(cause) | End::Refused(cause) = &end {
                 self.targets.set_error(key, cause);

@@ -334,7 +334,8 @@ impl Machine {
             self.establish_bulk(hello, env)
         } else if let Some(refusal) = self.check_names(hello, env) {
             refusal
-        } else if let Some(inquiry) = self.inquiry(&hello, env).filter(|_| hello.receiver == ANYONE)
+        } else if let Some(inquiry) = self.inquiry(&hello, env)
+            && hello.receiver == ANYONE
         {
             Action::Establish(Some(Greeting::hello(identity, hello.sender)), inquiry)
         } else {

@@ -18,7 +18,7 @@ fn a_follower_of_the_bank_that_is_elected_discards_its_scan(plan: Plan) {
 
 /// The soak: one scan runs to its end and rebuilds a replica, and the next is interrupted late.
 pub fn run_whole_minute(plan: Plan) {
-    let mut shard = start(plan.patience(Duration::from_secs(180)));
+    let mut shard = start(plan.patience(Duration::from_mins(3)));
     bank::await_transfers(&shard, 1_000);
     shard.tell_all("measure_gap=1");
     assert_eq!(shard.total("saves"), 0, "the scan began before the measurement");

@@ -1,6 +1,7 @@
 //! The history test on `ctest/mako_stand_in`, and the bugs that it must find. They are planted by
 //! `ctest/mako_history/plant.cmake`.
 
+use std::assert_matches;
 use std::panic::{catch_unwind, AssertUnwindSafe};
 
 use serializability::AnomalyKind;
@@ -57,5 +58,5 @@ fn assert_loses_a_write(bug: &str) {
     let anomaly = result.expect_err("the bug was not found");
     println!("{anomaly}");
     use AnomalyKind::{LostUpdate, LostWrite, MissingRow};
-    assert!(matches!(anomaly.kind, LostUpdate | LostWrite | MissingRow));
+    assert_matches!(anomaly.kind, LostUpdate | LostWrite | MissingRow);
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 
 fn one_log_after(logs: u64) -> Allowance {
@@ -44,7 +46,7 @@ fn the_allowance_delays_a_submitter_that_waits_but_does_not_refuse_it() {
     intake.set_allowance(Allowance { limit: Amount::default() });
     assert!(!try_submit(&intake, 600));
     assert_eq!(intake.submit(&[0; 600]), Ok(1));
-    assert!(matches!(intake.submit(&[0; 600]), Err(Refusal::QueueFull { .. })));
+    assert_matches!(intake.submit(&[0; 600]), Err(Refusal::QueueFull { .. }));
 }
 
 #[test]

@@ -21,7 +21,7 @@ const REPLAY_FACTOR: u64 = 8;
 const REPLAY_BYTES_MIN: u64 = 64 << 20;
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const SCRUB_INTERVAL: Duration = Duration::from_secs(60);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3_600);
+const RETRY_PAUSE_MAX: Duration = Duration::from_hours(1);
 const CLOCK_DIFFERENCE_MAX_SECONDS: u64 = 10;
 
 /// Why one backup has failed.

@@ -25,7 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// A chain does not end while a replica that may continue it has been away for less than this.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Each gap costs the shard a backup. The pause doubles for each chain that ends sooner than this.
-const GAP_PAUSE_MAX: Duration = Duration::from_secs(1_800);
+const GAP_PAUSE_MAX: Duration = Duration::from_mins(30);
 const GAP_PAUSE_MIN: Duration = Duration::from_secs(10);
 
 /// Why the archiver has stopped following a source.

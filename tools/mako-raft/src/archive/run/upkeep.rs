@@ -15,7 +15,7 @@ use crate::archive::records::{Record as _, Retention};
 
 const INTERVAL: Duration = Duration::from_secs(60);
 /// Each attempt may read a whole backup.
-const INTERVAL_AFTER_ERROR: Duration = Duration::from_secs(600);
+const INTERVAL_AFTER_ERROR: Duration = Duration::from_mins(10);
 /// Only this many of a chain's newest increments are looked at, which covers over five hours.
 const RECENT_INCREMENTS: u64 = 20_000;
 /// Larger increments would be written twice for little gain.
@@ -25,7 +25,7 @@ const GROUP_FILES_MAX: usize = 300;
 const GROUP_BYTES_MAX: u64 = 64 << 20;
 const GROUP_MS_MAX: u64 = 3_600_000;
 /// A copy or a restore that has listed the small files gets this long to read them.
-const GRACE: Duration = Duration::from_secs(3_600);
+const GRACE: Duration = Duration::from_hours(1);
 
 pub(super) struct Upkeep<'a> {
     context: &'a Context,

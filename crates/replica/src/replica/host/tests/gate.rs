@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use crate::ids::{LogIndex, ProcessId, Term, Time};
 use crate::replica::host::gate::{Conditions, RaftView, SubmissionGate};
 use crate::replica::output::{Event, Gate, Leadership};
@@ -100,11 +102,9 @@ fn a_loss_takes_what_was_accepted_before_it_whatever_gate_comes_next() {
         assert!(gate.update(Time(1), Term(2), ME, through(5), &mut events), "{next:?}");
         let gates: Vec<Event> =
             events.into_iter().filter(|e| matches!(e, Event::Gate(_))).collect();
-        assert!(
-            matches!(
-                gates[..],
-                [Event::Gate(Gate::Closed { .. }), Event::Gate(Gate::Queue | Gate::Open)]
-            ),
+        assert_matches!(
+            gates[..],
+            [Event::Gate(Gate::Closed { .. }), Event::Gate(Gate::Queue | Gate::Open)],
             "{gates:?}"
         );
         assert!(

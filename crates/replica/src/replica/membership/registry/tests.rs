@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::types::assessment::Shortfall;
 use crate::types::samples::{add, at, remove, seed};
@@ -70,7 +72,7 @@ fn with_one_voter_down_only_that_one_can_be_moved_or_removed() {
     view.members[2].is_reachable = false;
     assert_refused(&registry, &remove("p1"), &view, "1 of 2 voters");
     assert_refused(&registry, &update("p1"), &view, "replace or remove p2");
-    assert!(matches!(registry.decide(&remove("p2"), &view), Decision::Propose(_)));
+    assert_matches!(registry.decide(&remove("p2"), &view), Decision::Propose(_));
     commit(&mut registry, &update("p2"), &view);
     assert_eq!(registry.decide(&update("p2"), &view), Decision::Answer(Verdict::Done));
 }
@@ -93,7 +95,7 @@ fn the_last_usable_database_stays() {
     }
     assert_refused(&registry, &remove("p0"), &view, "p1, which has no complete database");
     assert_refused(&registry, &update("p0"), &view, "p2, which has no complete database");
-    assert!(matches!(registry.decide(&remove("p1"), &view), Decision::Propose(_)));
+    assert_matches!(registry.decide(&remove("p1"), &view), Decision::Propose(_));
     view.members[0].shortfall = Some(Shortfall::Database(DatabaseState::Diverged));
     assert_refused(&registry, &remove("p0"), &view, "last usable database");
 }
@@ -107,7 +109,7 @@ fn an_unreachable_voter_is_not_removed_while_all_others_are_witnesses() {
         member.shortfall = Some(Shortfall::Database(DatabaseState::Missing));
     }
     assert_refused(&registry, &remove("p2"), &view, "may have the last complete database");
-    assert!(matches!(registry.decide(&update("p2"), &view), Decision::Propose(_)));
+    assert_matches!(registry.decide(&update("p2"), &view), Decision::Propose(_));
     let learner = MemberHealth { votes: false, ..healthy(3) };
     view.members.push(learner);
     assert_refused(&registry, &remove("p2"), &view, "may have the last complete database");
@@ -129,7 +131,7 @@ fn a_sick_voter_is_not_counted_on_but_can_be_replaced_or_removed() {
             assert_refused(&registry, &change, &view, &format!("p2, which {sickness}"));
         }
         view.members[1].shortfall = Some(sickness);
-        assert!(matches!(registry.decide(&update("p2"), &view), Decision::Propose(_)));
+        assert_matches!(registry.decide(&update("p2"), &view), Decision::Propose(_));
         commit(&mut registry, &remove("p2"), &view);
         assert_eq!(registry.due_removal(&view), Some(ProcessId(2)));
     }
@@ -205,9 +207,9 @@ fn a_new_lineage_commits_the_table_again_in_a_later_epoch() {
 fn a_follower_reports_only_the_answer_to_this_request() {
     let (mut registry, _) = shard(3);
     registry.leader_answered(1, Verdict::Refused("no".into()));
-    assert!(matches!(registry.relayed_verdict(2, &update("p2")), Verdict::Pending(_)));
+    assert_matches!(registry.relayed_verdict(2, &update("p2")), Verdict::Pending(_));
     registry.leader_answered(2, Verdict::Done);
-    assert!(matches!(registry.relayed_verdict(2, &update("p2")), Verdict::Pending(_)));
+    assert_matches!(registry.relayed_verdict(2, &update("p2")), Verdict::Pending(_));
     registry.learn(&Arc::new(update("p2").apply(&seed(3)).unwrap()));
     assert_eq!(registry.relayed_verdict(2, &update("p2")), Verdict::Done);
 }
@@ -305,7 +307,7 @@ fn a_removal_does_not_rely_on_a_voter_that_is_about_to_move() {
     let (mut registry, mut view) = shard(3);
     commit(&mut registry, &update("p1"), &view);
     assert_refused(&registry, &remove("p2"), &view, "cancel the move of p1");
-    assert!(matches!(registry.decide(&remove("p1"), &view), Decision::Propose(_)));
+    assert_matches!(registry.decide(&remove("p1"), &view), Decision::Propose(_));
     view.members[1].address = Some(at(9).digest());
     commit(&mut registry, &remove("p2"), &view);
 }

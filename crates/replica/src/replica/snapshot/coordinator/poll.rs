@@ -172,7 +172,9 @@ impl Snapshots {
     fn poll_restart(&mut self, host: &Host, view: &View) {
         let Some(choice) = self.policy(host).restart_choice(view) else { return };
         self.restart = None;
-        if let Some(stored) = self.catalog.current().filter(|_| choice == Choice::Load) {
+        if let Some(stored) = self.catalog.current()
+            && choice == Choice::Load
+        {
             self.out.push(Action::Milestone(Milestone::ReplaySkipped));
             self.loader.start(stored, host.database().partitions(), view, &mut self.out);
         }
@@ -256,7 +258,9 @@ impl Snapshots {
         // An interrupted draft would expire while it waits.
         let index = next.filter(|_| !self.receiver.has_data()).map(|(_, id)| id.index);
         let awaits_turn = self.pacer.awaits_turn(index, &self.sources, view);
-        if let Some((from, wanted)) = next.filter(|_| !awaits_turn) {
+        if let Some((from, wanted)) = next
+            && !awaits_turn
+        {
             self.receiver.fetch(from, wanted, view, &mut self.out);
         }
     }
@@ -312,8 +316,8 @@ impl Snapshots {
             }
             None => self.schedule_replay_save(host, &adverts, view),
         }
-        if let Some((index, ability)) =
-            self.policy(host).own_save(view).filter(|_| !is_transferring)
+        if let Some((index, ability)) = self.policy(host).own_save(view)
+            && !is_transferring
         {
             self.request_save(host, index, ability, view);
         }
@@ -322,7 +326,9 @@ impl Snapshots {
                 self.out.push(Action::CloseOpenLogs);
             }
         }
-        if let Some(id) = adoption.filter(|_| view.is_leader()) {
+        if let Some(id) = adoption
+            && view.is_leader()
+        {
             let holders =
                 adverts.iter().filter(|(_, its)| its.candidate.is_some_and(|it| it.id == id));
             self.out

@@ -72,7 +72,9 @@ impl Policy<'_> {
         if let Some(need) = self.saves_alone(view).then(own_need).flatten() {
             return Some((need.index, SaveAbility::WithPause));
         }
-        if let Some(index) = view.compaction_need.filter(|_| self.must_free_own_disk(view)) {
+        if let Some(index) = view.compaction_need
+            && self.must_free_own_disk(view)
+        {
             return Some((index, SaveAbility::Now));
         }
         // Until a save has succeeded again, this replica does not count as a source.

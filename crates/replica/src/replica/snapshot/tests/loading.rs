@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use crate::ids::{LogIndex, PartitionId};
 
 use crate::replica::snapshot::loader::Loader;
@@ -15,7 +17,7 @@ fn a_reload_gives_up_the_database_only_after_the_log_callbacks_have_returned() {
         let (mut loader, mut out) = (Loader::default(), Actions::default());
         loader.start(&snapshot(1), &[PartitionId(0)], &at(0), &mut out);
         loader.poll(&at(1), &mut out);
-        assert!(matches!(drain(&mut out)[..], [Action::BeginBacklog]));
+        assert_matches!(drain(&mut out)[..], [Action::BeginBacklog]);
 
         loader.poll(&View { workers_are_idle, ..at(5_000) }, &mut out);
         let is_dropped = matches!(out.pop(), Some(Action::DropDatabase));

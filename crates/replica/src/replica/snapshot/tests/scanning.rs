@@ -1,5 +1,7 @@
 //! Saves in the background, and snapshots that depend on later entries.
 
+use std::assert_matches;
+
 use crate::ids::{LogIndex, PartitionId};
 use crate::replica::lineage::Lineage;
 use crate::replica::log_start::LogStart;
@@ -57,7 +59,7 @@ fn a_scan_is_stored_once_the_entries_delivered_during_it_are_durably_committed()
     saver.finished(JOB, &View { cursor: Some(LogIndex(120)), ..view(130, 0) }, &mut out);
     assert_eq!(store_tasks(&mut out), [CompleteAt(JOB, LogIndex(120))]);
     saver.poll(None, &view(140, 119), &mut out);
-    assert!(matches!(drain(&mut out)[..], [Action::SyncCommit(LogIndex(120))]));
+    assert_matches!(drain(&mut out)[..], [Action::SyncCommit(LogIndex(120))]);
     for expected in [&[Commit(JOB)][..], &[]] {
         saver.poll(None, &view(140, 120), &mut out);
         assert_eq!(store_tasks(&mut out), expected);

@@ -99,7 +99,9 @@ impl EntryFetcher {
         batch.retain(|entry| missing.contains(&entry.index));
         let is_next = batch.iter().map(|entry| entry.index).eq(missing.take(batch.len()));
         let is_wanted = is_next && self.batches.len() < QUEUED_MAX + ANSWER_MAX;
-        if let Some(last) = batch.last().filter(|_| is_wanted) {
+        if let Some(last) = batch.last()
+            && is_wanted
+        {
             (self.received_through, self.last_progress) = (LogIndex(last.index), view.now);
             self.timeouts = 0;
             self.batches.push_back(batch);

@@ -13,7 +13,7 @@ use crate::storage::disk::segment::{Scanner, Segment, RECORDS_START};
 const STEP_BYTES: u64 = 1 << 20;
 const STEP_INTERVAL: Duration = Duration::from_millis(250);
 /// The same as for snapshots.
-const PASS_INTERVAL: Duration = Duration::from_secs(600);
+const PASS_INTERVAL: Duration = Duration::from_mins(10);
 
 pub(in crate::storage::disk) struct Scrubber {
     /// The segments that are part of the log, and are no longer written.

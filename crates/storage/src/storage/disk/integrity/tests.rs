@@ -1,5 +1,6 @@
 //! The mark and the scrubber, on simulated files.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -47,7 +48,7 @@ fn a_closed_log_that_is_cut_or_zeroed_anywhere_is_damaged() {
     let end = bytes.iter().rposition(|&byte| byte != 0).unwrap();
     for at in (0..bytes.len()).step_by(37) {
         let cut = after(&files, &name, |it| it.truncate(at));
-        assert!(matches!(cut, Err(DiskError::Corrupt { .. })), "cut at {at}: {cut:?}");
+        assert_matches!(cut, Err(DiskError::Corrupt { .. }), "cut at {at}: {cut:?}");
         let zeroed = after(&files, &name, |it| it[at..].fill(0));
         assert_eq!(zeroed.ok(), (at > end).then_some(5), "zeroed from {at}");
     }

@@ -1,5 +1,6 @@
 //! Logs that are cut behind a host's database.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -250,10 +251,8 @@ fn a_damaged_database_is_found_when_it_is_read_and_the_log_opens_all_the_same() 
         let (recovered, log) = open(&damaged).unwrap();
         assert_eq!(recovered.unwrap().state, Some(state(30)));
         let error = kept(&log, 30).unwrap_err();
-        assert!(
-            matches!(&error, ReadError::Damaged(reason) if reason.contains("state-30-p3")),
-            "byte {byte}: {error}"
-        );
+        assert_matches!(&error, ReadError::Damaged(reason) if reason.contains("state-30-p3"),
+            "byte {byte}: {error}");
     }
     let cut_short = files.copy();
     cut_short
@@ -305,7 +304,7 @@ fn a_checkpoint_that_would_change_the_log_is_refused_before_it_is_written() {
         log.append(&entries(1, 14)).unwrap();
         let before = files.operations();
         let error = log.append(&[write]).unwrap_err();
-        assert!(matches!(&error, DiskError::Invalid(text) if text.contains(reason)), "{error}");
+        assert_matches!(&error, DiskError::Invalid(text) if text.contains(reason), "{error}");
         assert_eq!(files.operations(), before);
     }
 }

@@ -1,5 +1,6 @@
 //! Logs that begin anew behind a log start.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -101,7 +102,7 @@ fn a_directory_of_a_later_format_is_refused_and_left_as_it_is() {
     let meta = Meta::read(&directory).unwrap().unwrap();
     Meta { format: 8, ..meta }.write(&directory).unwrap();
     let error = open(&files).map(drop).unwrap_err();
-    assert!(matches!(error, DiskError::Format { found: 8, expected: 7, .. }), "{error}");
+    assert_matches!(error, DiskError::Format { found: 8, expected: 7, .. }, "{error}");
     assert!(meta_says(&files, "format 8"));
 }
 
@@ -227,7 +228,7 @@ fn a_log_start_that_could_not_be_recovered_is_refused_before_it_is_written() {
         log.append(&[first_write(), vote(2, term, 0)]).unwrap();
         let before = files.operations();
         let error = log.append(&[write]).unwrap_err();
-        assert!(matches!(&error, DiskError::Invalid(text) if text.contains(reason)), "{error}");
+        assert_matches!(&error, DiskError::Invalid(text) if text.contains(reason), "{error}");
         assert_eq!(files.operations(), before);
     }
 }
@@ -246,7 +247,7 @@ fn behind_a_log_start_nothing_before_it_can_be_written_or_be_undecided() {
         drop(log);
         // Also when it was written by another process.
         let error = open(&files).unwrap().1.append(&[write]).unwrap_err();
-        assert!(matches!(&error, DiskError::Invalid(text) if text.contains(reason)), "{error}");
+        assert_matches!(&error, DiskError::Invalid(text) if text.contains(reason), "{error}");
     }
 }
 

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -85,7 +86,7 @@ fn files_are_created_late_and_closed_as_entries_are_released() {
     assert!(spill.push(&entry(3, 10)).is_err());
     (2..=13).for_each(|index| spill.push(&entry(index, BLOCK)).unwrap());
     let refusal = spill.push(&entry(14, BLOCK));
-    assert!(matches!(refusal, Err(SpillError::Full(text)) if text.contains("raft.spill_bytes")));
+    assert_matches!(refusal, Err(SpillError::Full(text)) if text.contains("raft.spill_bytes"));
     wait_until_written(&spill);
     assert_eq!(open_files(place.path()).len(), 3);
     assert_eq!(place.path().read_dir().unwrap().count(), 0);
@@ -106,7 +107,7 @@ fn a_write_error_loses_nothing_and_is_retried() {
     spill.push(&entries[0]).unwrap();
     wait_until(|| spill.shared.backlog.lock().failure.is_some());
     let refusal = spill.push(&entries[1]);
-    assert!(matches!(refusal, Err(SpillError::Full(text)) if text.contains("raft.spill_dir")));
+    assert_matches!(refusal, Err(SpillError::Full(text)) if text.contains("raft.spill_dir"));
     assert!(spill.read(1, u64::MAX).unwrap() == entries[..1]);
     // The directory is then missing, and is created.
     std::fs::remove_file(directory).unwrap();

@@ -1,5 +1,7 @@
 //! Damage is always detected, and names its file.
 
+use std::assert_matches;
+
 use rustix::io::Errno;
 
 use super::*;
@@ -105,6 +107,6 @@ fn a_lack_of_resources_is_not_damage() {
     let error = |errno: Errno| ReadError::from(DiskError::io("read", &path("x"), errno.into()));
     assert_damaged(Err::<(), _>(error(Errno::IO)), "/log/x");
     for errno in [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::ACCESS] {
-        assert!(matches!(error(errno), ReadError::Failed(text) if text.contains("/log/x")));
+        assert_matches!(error(errno), ReadError::Failed(text) if text.contains("/log/x"));
     }
 }

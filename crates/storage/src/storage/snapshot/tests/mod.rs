@@ -6,6 +6,7 @@ mod real_files;
 mod released_format;
 mod tasks;
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 
 use crate::ids::PartitionId;
@@ -128,5 +129,5 @@ fn read(store: &SnapshotStore, offset: usize, length: usize) -> Result<Vec<u8>, 
 #[track_caller]
 fn assert_damaged<T>(result: Result<T, ReadError>, name: &str) {
     let error = result.err();
-    assert!(matches!(&error, Some(ReadError::Damaged(text)) if text.contains(name)), "{error:?}");
+    assert_matches!(&error, Some(ReadError::Damaged(text)) if text.contains(name));
 }

@@ -1,5 +1,7 @@
 //! The contract of the store's tasks.
 
+use std::assert_matches;
+
 use super::*;
 
 fn with_each_store(test: impl Fn(&SnapshotStore)) {
@@ -37,7 +39,7 @@ fn a_transfer_resumes_at_any_offset_with_any_read_size() {
             for (nth, expected) in saved[0][first..].chunks(step).enumerate() {
                 assert_eq!(read(store, first + nth * step, expected.len()).unwrap(), expected);
             }
-            assert!(matches!(read(store, 40, 1), Err(ReadError::Failed(_))));
+            assert_matches!(read(store, 40, 1), Err(ReadError::Failed(_)));
             let late = StoreTask::Read { job: SEND, partition: P0, offset: 0, length: 1 };
             assert_eq!(store.run(late), None);
         }
@@ -51,13 +53,13 @@ fn an_open_snapshot_outlives_its_replacement_until_the_job_ends() {
         let id = save(store, 5, &old).unwrap().id();
         store.run(StoreTask::Open(SEND, id));
         save(store, 5, &new).unwrap();
-        assert!(matches!(read_error(store.run(StoreTask::Open(Job(9), id))), ReadError::Failed(_)));
+        assert_matches!(read_error(store.run(StoreTask::Open(Job(9), id))), ReadError::Failed(_));
         store.run(StoreTask::Discard);
         assert_damaged(verify(store), "snapshot");
         assert_eq!(read(store, 0, 100).unwrap(), old[0]);
         assert_eq!(load(store, id).unwrap(), old);
         store.run(StoreTask::End(SEND, "done".into()));
-        assert!(matches!(load(store, id), Err(ReadError::Failed(_))));
+        assert_matches!(load(store, id), Err(ReadError::Failed(_)));
     });
 }
 
@@ -143,7 +145,7 @@ fn an_interrupted_verification_reports_no_damage() {
     with_each_store(|store| {
         save(store, 5, &database(10, &[10])).unwrap();
         store.interrupt();
-        assert!(matches!(verify(store), Err(ReadError::Failed(_))));
+        assert_matches!(verify(store), Err(ReadError::Failed(_)));
     });
 }
 
