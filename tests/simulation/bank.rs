@@ -148,9 +148,11 @@ fn a_diverged_survivor_needs_the_operator_only_if_the_log_cannot_rebuild_the_sha
 
 #[test]
 fn a_clean_survivor_saves_before_it_executes_and_so_outlives_a_refusal() -> Checked {
-    let mut world = forced(16 << 10, 1 << 20, 1)?;
-    world.expect("the survivor executes", |it| it.executing(0) == Some(1))?;
-    report_refusal(&mut world, 1);
+    // The other follower has made the trial save, and would rely on that snapshot.
+    let mut world = forced(16 << 10, 1 << 20, 2)?;
+    world.expect("the survivor executes", |it| it.executing(0) == Some(2))?;
+    assert_eq!(status(&world, 2).snapshot.counters.saves, 1);
+    report_refusal(&mut world, 2);
     finish(&mut world)?;
     assert_eq!(world.count(Adoption), 0);
     Ok(())

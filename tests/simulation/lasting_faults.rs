@@ -349,6 +349,11 @@ fn a_leader_proposes_the_level_once_however_long_the_commit_takes() -> Checked {
 
 #[test]
 fn a_leader_whose_save_takes_a_minute_gives_way_and_completes_it() -> Checked {
+    // Blocking the applier does not stop a save that has already begun.
+    let set_stuck = |world: &mut World, is_stuck| {
+        world.machines[0].defects.saves_hang = is_stuck;
+        world.with(0, |threads, _| threads.applier.set_blocked(0, is_stuck));
+    };
     let ledger = Plan::fixed(0, &[Snapshots, SavesAsLeader]).features;
     for plan in [Plan { features: ledger, ..bank(0, &[]) }, bank(0, &[])] {
         let mut world = serving(plan)?;
@@ -357,13 +362,13 @@ fn a_leader_whose_save_takes_a_minute_gives_way_and_completes_it() -> Checked {
         operator::request_snapshot(&mut world, 0)?;
         let is_own_save = |it: &Progress| (it.activity, it.process.0) == (Saving, 0);
         step_until(&mut world, 500, |it| status(it, 0).snapshot.progress.iter().any(is_own_save));
-        world.with(0, |threads, _| threads.applier.set_blocked(0, true));
+        set_stuck(&mut world, true);
         world.run_ms(30_000)?;
         assert_eq!(seconds_served(&mut world, 5)?, 5);
         assert_ne!(world.executing(0), Some(0));
         world.run_ms(25_000)?;
         let before = status(&world, 0).snapshot.counters;
-        world.with(0, |threads, _| threads.applier.set_blocked(0, false));
+        set_stuck(&mut world, false);
         world.run_ms(10_000)?;
         let after = status(&world, 0).snapshot.counters;
         assert_eq!((after.saves, after.failed_saves, after.loads), (before.saves + 1, 0, 0));

@@ -169,8 +169,13 @@ fn a_leader_with_a_slow_disk_keeps_a_long_queue_until_it_is_short() -> Checked {
 #[test]
 fn a_leader_without_space_steps_down_instead_of_committing_a_long_queue() -> Checked {
     let mut world = with_long_queue()?;
-    world.machines[0].limit_space(Some(8));
-    let ms = step_until(&mut world, 10_000, |it| it.executing(0).is_some_and(|it| it != 0));
-    assert!(ms < 8_000 && backlog_ms(&world, 1) < 2_000, "{ms} ms");
+    let began_us = world.now();
+    while world.executing(0).is_none_or(|it| it == 0) {
+        assert!(world.now() - began_us < 8_000_000, "the leader stays");
+        // Another program takes the space that a compaction frees.
+        world.machines[0].limit_space(Some(1));
+        world.run_ms(10)?;
+    }
+    assert!(backlog_ms(&world, 1) < 2_000 && world.count(Count::Lost) > 0);
     Ok(())
 }

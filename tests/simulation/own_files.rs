@@ -234,7 +234,8 @@ fn a_host_that_declares_no_size_saves_once_its_logs_could_have_outgrown_the_disk
     world.machines.iter_mut().for_each(|it| it.storage.disk.segment_bytes = Some(16 << 10));
     operator::deploy(&mut world)?;
     world.run_ms(15_000)?;
-    assert!(is_zero(&world, 0) && world.count(Count::Save) == 1, "only the trial at the start");
+    // One save is needed if the first checkpoint precedes the host's first report of its files.
+    assert!(is_zero(&world, 0) && world.count(Count::Save) <= 1);
     world.cx.plan.part_bytes = 400_000;
     world.machines.iter_mut().for_each(|it| it.limit_space(Some(32)));
     world.run_ms(10_000)?;

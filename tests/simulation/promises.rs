@@ -81,7 +81,7 @@ fn a_lagging_replica_that_wins_the_election_hands_over_at_once() -> Checked {
 fn followers_that_are_70_percent_busy_and_save_in_turn_always_count() -> Checked {
     // With most seeds, a few slow replays in a row make the first estimate of a follower's rate too
     // low once or twice in this time, and the status is 3 for about a second.
-    let mut plan = Plan { table_us: 2_000_000, ..plan(2, &[Disks], false) };
+    let mut plan = Plan { table_us: 2_000_000, ..plan(3, &[Disks], false) };
     plan.limits.log_disk_bytes = 256 << 10;
     let mut world = shard(plan, &[(1, BUSY_US), (2, BUSY_US)])?;
     assert!(!world.poll(300_000, |it| !is_zero(it, 0))?, "{}", problem(&world, 0));

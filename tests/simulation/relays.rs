@@ -67,8 +67,11 @@ fn a_silent_source_is_given_up_although_the_backlog_ends_each_attempt() -> Check
 #[test]
 fn the_leader_fetches_nothing_for_a_long_rebuild_over_a_working_link() -> Checked {
     for plan in plans() {
-        let world = rebuilt(Plan { table_us: 4_000_000, ..plan }, None, SPILL_BYTES)?;
-        assert_eq!(status(&world, 0).snapshot.counters.fetches, 0);
+        let plan = Plan { table_us: 4_000_000, ..plan };
+        let fetches = |world: World| status(&world, 0).snapshot.counters.fetches;
+        // It fetches one at its start if its first checkpoint precedes the host's first report.
+        let before = fetches(compacted_with_spill(plan.clone(), SPILL_BYTES)?);
+        assert_eq!(fetches(rebuilt(plan, None, SPILL_BYTES)?), before);
     }
     Ok(())
 }
