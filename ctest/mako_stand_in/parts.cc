@@ -359,7 +359,7 @@ int main() {
   only_warehouses_beyond_the_eighteenth_share_tables();
   a_missing_edit_is_named();
   outcomes_are_final_once_the_leadership_has_ended();
-  purging::run_all(edits);
+  purging::run_all();
   faulty_edits::run_all();
   loading::run_all();
   return 0;

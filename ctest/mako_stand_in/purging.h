@@ -171,10 +171,10 @@ inline void purging_changes_only_the_digests_of_earlier_versions() {
 // What mako_raft_replay_floor returns.
 inline std::atomic<uint64_t> library_floor{0};
 
-inline void a_row_is_purged_after_its_revival_is_undone(const Edits& edits) {
+inline void a_row_is_purged_after_its_revival_is_undone() {
   stand_in::OfflineShard shard;
   Schema schema(0);
-  Host host(shard, schema, {edits, std::chrono::milliseconds(1), 1'000'000});
+  Host host(shard, schema, {std::chrono::milliseconds(1), 1'000'000});
   const auto apply = [&](std::string log, uint64_t timestamp) {
     host.apply({log.data(), log.size(), 0, 0, /*is_own=*/false, timestamp, MAKO_RAFT_NO_CUT});
   };
@@ -199,7 +199,7 @@ inline void a_row_is_purged_after_its_revival_is_undone(const Edits& edits) {
   timer.join();
 }
 
-inline void run_all(const Edits& edits) {
+inline void run_all() {
   only_rows_that_were_deleted_at_or_below_the_floor_are_purged();
   a_late_older_write_does_not_bring_a_row_back();
   nothing_is_purged_before_the_marker();
@@ -207,7 +207,7 @@ inline void run_all(const Edits& edits) {
   a_write_to_a_row_that_is_purged_meanwhile_aborts();
   a_load_replaces_the_queue();
   purging_changes_only_the_digests_of_earlier_versions();
-  a_row_is_purged_after_its_revival_is_undone(edits);
+  a_row_is_purged_after_its_revival_is_undone();
 }
 
 }  // namespace purging

@@ -297,7 +297,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
 
  protected:
   explicit Database(const DatabaseOptions& options,
-           const std::optional<detail::ReplicaFiles>& replica = std::nullopt)
+                    const std::optional<detail::ReplicaFiles>& replica = std::nullopt)
       : options_(checked(options)),
         schema_(set_up_process(options, replica)),
         addresses_(replica ? replica->process : BenchmarkConfig::getInstance().getPaxosProcName()) {

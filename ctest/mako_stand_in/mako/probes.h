@@ -20,9 +20,7 @@ namespace stand_in {
 // An edit or a part of one. A test may change it while no other thread runs.
 inline const char* lacking = std::getenv("STAND_IN_LACKS");
 
-inline bool lacks(std::string_view edit) {
-  return lacking != nullptr && edit == lacking;
-}
+inline bool lacks(std::string_view edit) { return lacking != nullptr && edit == lacking; }
 
 // Tests with one thread turn it off, because each yield is slow on a busy machine.
 inline std::atomic<bool> yields{true};

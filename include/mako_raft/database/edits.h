@@ -43,7 +43,6 @@ struct Edits {
   bool reclaims_twice = false;
   bool misreads_leaves = false;
 
-
   // Masstree removes empty layers while it frees memory.
   bool allows_freeing() const {
     return frees_in_order && removal.missing.empty() && removal.faulty.empty();
@@ -53,16 +52,13 @@ struct Edits {
   std::string missing() const {
     const std::pair<bool, const char*> edits[] = {
         {exposes_batch, "the assignment of pending_batch in sto/Transaction.cc"},
-        {has_wide_node,
-         "the 48 unsigned bits of Node::timestamp in lib/common.h"},
+        {has_wide_node, "the 48 unsigned bits of Node::timestamp in lib/common.h"},
         {has_wide_counter, "the 64-bit local_replica_id in sto/sync_util.hh"},
         {has_wide_transaction, "the 64-bit tid_unique_ in sto/Transaction.hh"},
         {declares_reclaim, "the member reclaim in sto/multiversion.hh"},
-        {calls_reclaim,
-         "the call of reclaim directly before lazyReclaim in sto/multiversion.hh"},
+        {calls_reclaim, "the call of reclaim directly before lazyReclaim in sto/multiversion.hh"},
         {!reclaims_twice, "the else between reclaim and lazyReclaim in sto/multiversion.hh"},
-        {versions_deletes,
-         "the new version after a delete in sto/MassTrans.hh"},
+        {versions_deletes, "the new version after a delete in sto/MassTrans.hh"},
         {guards_empty_leaves, "the test for an empty leaf in masstree/masstree_struct.hh"},
         {frees_in_order, "the order of freeing in masstree/kvthread.cc"},
         {!misreads_leaves, "the index of the last key in the leaf in masstree/masstree_struct.hh"},

@@ -29,8 +29,7 @@ class Workload : public Database {
  public:
   // No client waits for an outcome, so the batches can fill up as in stock Mako.
   explicit Workload(std::optional<std::chrono::seconds> runtime)
-      : Database({std::chrono::milliseconds(50), /*handles_signals=*/!runtime}),
-        clock_(runtime) {
+      : Database({std::chrono::milliseconds(50), /*handles_signals=*/!runtime}), clock_(runtime) {
     // Only now, because a timed run is left to Mako's own code if the shards are no cluster.
     if (runtime) detail::ExitRequest::handle_signals();
     BenchmarkConfig& settings = BenchmarkConfig::getInstance();

@@ -215,7 +215,7 @@ impl Link {
         if now.millis_since(self.control.last_heard) >= limits.idle_ms {
             return Err(format!("nothing was heard from it for {} ms", limits.idle_ms));
         }
-        self.striping.tick(&mut self.control, now, counters)
+        self.striping.tick(&self.control, now, counters)
     }
 
     /// When [`Self::write`] should be called again even without an event.
