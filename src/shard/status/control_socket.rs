@@ -172,19 +172,20 @@ fn remove_stale(path: &Path) -> io::Result<()> {
     }
 }
 
-/// One that exists is left as it is.
+/// One that exists is left as it is. Another replica may be creating it at the same time.
 fn make_private_folder(folder: &Path) -> io::Result<()> {
     use std::os::unix::fs::DirBuilderExt;
-    if folder.as_os_str().is_empty() || folder.is_dir() {
-        return Ok(());
+    match fs::DirBuilder::new().mode(0o700).create(folder) {
+        Err(_) if folder.as_os_str().is_empty() || folder.is_dir() => Ok(()),
+        created => created,
     }
-    std::fs::DirBuilder::new().mode(0o700).create(folder)
 }
 
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
     use std::os::unix::net::{UnixListener as Other, UnixStream as Client};
+    use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
     use super::*;
 
@@ -204,6 +205,25 @@ mod tests {
         drop(Other::bind(&path).unwrap());
         drop(ControlSocket::open(path.clone()).unwrap());
         assert!(!path.exists());
+    }
+
+    #[test]
+    fn replicas_that_start_together_share_a_new_folder() {
+        let place = tempfile::tempdir().unwrap();
+        let arrived = AtomicUsize::new(0);
+        let open = |name: &str, round: usize| {
+            // A barrier would wake the threads too far apart.
+            arrived.fetch_add(1, SeqCst);
+            while arrived.load(SeqCst) < 2 * round {
+                std::thread::yield_now();
+            }
+            ControlSocket::open(place.path().join(round.to_string()).join(name)).err()
+        };
+        let errors = |name| Vec::from_iter((1..=100).filter_map(|round| open(name, round)));
+        let errors = std::thread::scope(|scope| {
+            ["a", "b"].map(|name| scope.spawn(move || errors(name))).map(|it| it.join().unwrap())
+        });
+        assert!(errors.iter().all(Vec::is_empty), "{errors:?}");
     }
 
     #[test]
