@@ -88,9 +88,8 @@ lint_other_languages() {
   done < <(linted '*.cc' '*.h' '*.c' | grep -vx 'include/mako_raft\(_shard\)\?.h')
   mapfile -t scripts < <(linted '*.sh' .ci/run)
   shellcheck -x "${scripts[@]}" || failed=1
-  # With the CPU time that clippy leaves, which uses one core for much of its run. The programs of earlier releases are
-  # named after their commits, and must stay as they are.
-  linted '*.cc' | grep -vE '_[0-9a-f]{8}\.cc$' |
+  # With the CPU time that clippy leaves, which uses one core for much of its run.
+  linted '*.cc' |
     nice -n 19 xargs -P "$(nproc)" -I '{}' "$tidy" --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in \
       -Iexamples/kv_server -Xclang -analyzer-config -Xclang "mode=$analysis" 2>/dev/null || failed=1
   return "$failed"

@@ -13,8 +13,7 @@ pub fn causes(answers: &Answers<'_, impl Answer>) -> Vec<String> {
 }
 
 /// One sentence for each pair of members. Without a leader, nobody reports the missing links, so
-/// any error between two running members is included. That also covers earlier releases, which do
-/// not mark their refusals.
+/// any error between two running members is included.
 fn refusals(answers: &Answers<'_, impl Answer>) -> Vec<String> {
     let mut by_pair = BTreeMap::new();
     for (name, answer) in reached(answers) {

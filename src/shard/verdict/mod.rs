@@ -207,7 +207,7 @@ fn with_rejected_tls_files(answers: &Answers<'_, impl Answer>) -> Vec<String> {
 pub fn mixed_durability(answers: &Answers<'_, impl Answer>) -> Option<String> {
     let member = || reached(answers).map(|(_, it)| it).find(|it| it.lineage().is_some());
     let report = leader(answers).or_else(member)?;
-    // A voter's own answer also covers earlier releases, which do not tell their peers.
+    // A voter's own answer also covers those that the reporting replica has not heard.
     let has_disk = |name: &String| {
         let own =
             reached(answers).find(|(it, _)| it == name).and_then(|(_, it)| it.replica.as_ref());

@@ -117,7 +117,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// The follower has space for entries after `matched`. An earlier release grants no credit, but
+    /// The follower has space for entries after `matched`. One that has not granted credit yet
     /// has space once its host has caught up.
     pub fn has_space(&self, matched: LogIndex) -> bool {
         self.credit.map_or(self.delivered >= matched, |it| it.bytes > 0)

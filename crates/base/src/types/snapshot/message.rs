@@ -103,8 +103,6 @@ pub struct Advert {
     pub pin: Option<LogIndex>,
     /// It stores the acknowledged entries after this index until its host can take them.
     pub backlog_after: Option<LogIndex>,
-    /// From an earlier release: it asks the leader to log that the snapshot at this index was adopted.
-    pub adopted: Option<LogIndex>,
     /// The snapshot that it has stored for an adoption.
     pub candidate: Option<Candidate>,
     /// `snapshot` is marked as not clean.
@@ -279,12 +277,13 @@ fn put_advert(out: &mut BytesMut, advert: &Advert) {
     });
     put_option(out, advert.pin, put_index);
     put_option(out, advert.backlog_after, put_index);
-    put_option(out, advert.adopted, put_index);
+    // An option that is never set.
+    out.put_u8(0);
 }
 
 fn advert(rest: &mut Reader) -> Result<Advert, Malformed> {
     let database = DatabaseState::ALL.get(usize::from(rest.u8()?));
-    Ok(Advert {
+    let advert = Advert {
         database: *database.ok_or("an unknown database state")?,
         ability: ability(rest)?,
         saving: option(rest, |rest| {
@@ -296,9 +295,13 @@ fn advert(rest: &mut Reader) -> Result<Advert, Malformed> {
         need: option(rest, |rest| Ok(Need { index: index(rest)?, is_urgent: rest.flag()? }))?,
         pin: option(rest, index)?,
         backlog_after: option(rest, index)?,
-        adopted: option(rest, index)?,
         ..Advert::default()
-    })
+    };
+    if rest.flag()? {
+        Err("an adoption without a snapshot")
+    } else {
+        Ok(advert)
+    }
 }
 
 fn has_marks(advert: &Advert) -> bool {

@@ -46,7 +46,6 @@ fn advert(random: &mut SmallRng) -> Advert {
         need: maybe(random, |r| Need { index: index(r), is_urgent: r.r#gen() }),
         pin: maybe(random, index),
         backlog_after: random.r#gen::<Option<u32>>().map(|index| LogIndex(index.into())),
-        adopted: maybe(random, index),
         candidate: maybe(random, |r| super::Candidate { id: id(r), is_own: r.r#gen() }),
         is_snapshot_speculative: random.r#gen(),
         snapshot_confirmed: maybe(random, index),

@@ -70,15 +70,8 @@ pub fn is_rival(ours: &Lineage, theirs: u64) -> bool {
 
 /// A process of a rival lineage that has a leader or can elect one, and the id of that lineage.
 pub fn live_rival(ours: &Lineage, view: &View) -> Option<(ProcessId, u64)> {
-    // An earlier release reports no details, but a majority of its voters shows as much.
-    let has_majority = |lineage: u64| {
-        let voters = &view.config.voters;
-        let members = voters.iter().filter(|&&voter| view.member_of(voter, lineage).is_some());
-        members.count() > voters.len() / 2
-    };
     view.acquaintances().find_map(|it| {
         let theirs = it.lineage()?.id;
-        let is_live = it.is_live() || it.standing.details.is_none() && has_majority(theirs);
-        (is_live && is_rival(ours, theirs)).then_some((it.process, theirs))
+        (it.is_live() && is_rival(ours, theirs)).then_some((it.process, theirs))
     })
 }

@@ -97,7 +97,7 @@ impl Peer {
         (its.id == lineage && !self.has_other_history).then_some(*id)
     }
 
-    /// From its last standing on this connection. An earlier release sends none.
+    /// From its last standing on this connection.
     pub fn observations(&self) -> Option<&Observations> {
         self.standing.as_ref()?.observations.as_deref()
     }
@@ -114,7 +114,7 @@ impl Peer {
         unanswered.map_or(matched, |it| it.log_end.1)
     }
 
-    /// The operator is about to stop it. An earlier release tells only its leader or its followers.
+    /// The operator is about to stop it.
     pub fn is_drained(&self) -> bool {
         self.observations().map_or(self.report.is_some_and(|it| it.is_drained), |it| it.is_drained)
     }

@@ -57,7 +57,6 @@ impl<'a> Acquaintance<'a> {
         (!self.standing.blank && !self.standing.leaving).then_some(lineage)
     }
 
-    /// An earlier release claims nothing.
     pub fn details(&self) -> Details {
         self.standing.details.unwrap_or_default()
     }

@@ -75,7 +75,7 @@ impl Replica {
 
     pub(super) fn tick_inquiries(&mut self) {
         let (view, bootstrap) = (self.view(), self.phase.bootstrap());
-        // A link below level 6 cannot announce the operator's command.
+        // The operator's command also reaches the processes to which there is no link.
         let has_init = bootstrap.is_some_and(|it| it.has_init(view.now));
         let is_urgent = self.hold.is_some() || bootstrap.is_some_and(|it| it.has_all_voters(&view));
         // Until the members change, each name has had only one machine.

@@ -296,8 +296,7 @@ impl Replica {
         })
     }
 
-    /// The appends that were sent before the credit ended are kept, in the memory's reserve. A
-    /// leader that knows no credit can only be stopped by discarding them.
+    /// The appends that were sent before the credit ended are kept, in the memory's reserve.
     pub(super) fn discards_appends(&self) -> bool {
         let is_in_reserve = |node| {
             reports::has_leader(node, &self.view())

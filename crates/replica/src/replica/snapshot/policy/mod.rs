@@ -127,7 +127,6 @@ impl Policy<'_> {
             }),
             backlog_after: view.cursor,
             replay: self.replay_advert(view),
-            adopted: None,
             // Without the entries after it, the snapshot would not let this replica take the adopter's place.
             candidate: self
                 .catalog
