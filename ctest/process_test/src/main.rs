@@ -17,6 +17,7 @@
 //! - `soak/`: the long runs of `scripts/soak.sh`
 //! - `demo/`: the runs that `scripts/demo.sh` shows
 
+mod archive;
 mod backup;
 mod bank;
 mod bursts;
@@ -62,6 +63,7 @@ Usage: process-test list
        process-test slow-scan
        process-test upgrade disk|memory OLD_HOST
        process-test upgrade-at disk|memory OLD_HOST 0|1|10|11
+       process-test upgrade-cluster disk|memory OLD_BANK OLD_COMMAND
        process-test record-bursts OLD_HOST
        process-test disk MINUTES MEGABYTES SEED
        process-test rebuild MEGABYTES
@@ -144,6 +146,10 @@ fn run(arguments: &[&str]) -> Option<()> {
         ["upgrade-at", place, old, level] => {
             let (plan, new) = (plan.storage(storage(place)?), programs::path("snapshot_host"));
             soak::upgrade::levels::run(plan, level.parse().ok()?, old.as_ref(), &new)?;
+        }
+        ["upgrade-cluster", place, bank, command] => {
+            let (bank, command) = (absolute(bank).ok()?, absolute(command).ok()?);
+            soak::upgrade::cluster::run(plan.storage(storage(place)?), &bank, &command);
         }
         ["upgrade", place, old] => {
             let (plan, new) = (plan.storage(storage(place)?), programs::path("snapshot_host"));

@@ -1,5 +1,6 @@
 //! A rolling upgrade and a rollback, under load and with compacted logs.
 
+pub mod cluster;
 pub mod levels;
 
 use std::path::Path;
