@@ -98,9 +98,9 @@ def test_compare_and_set_waits_until_every_member_can_read_it(new_shard):
     """After a restart of the shard, the format of a member that is away is not known."""
     shard = new_shard()
     shard.leader()
-    for replica in shard:
+    for replica in shard.replicas:
         replica.stop()
-    for replica in shard[:2]:
+    for replica in shard.replicas[:2]:
         replica.start()
     client = shard.leader().connect()
     requests = ["SET", "k", 1], ["SET", "k", 2, "IFEQ", 1], ["DELEX", "k"], ["INCR", "k"]

@@ -15,9 +15,9 @@ include=$1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# declarations LANGUAGE HEADER: each in a line, without comments and with single spaces.
+# declarations LANGUAGE HEADER...: each in a line, without comments and with single spaces.
 declarations() {
-  sed '/^#include/d' "$include/$2" | "$CC" -E -P -x "$1" - | tr '\n' ' ' | awk '
+  env -C "$include" sed '/^#include/d' "${@:2}" | "$CC" -E -P -x "$1" - | tr '\n' ' ' | awk '
     { gsub(/[ \t]+/, " ") }
     {
       depth = 0; statement = ""; scope = ""
@@ -60,7 +60,7 @@ layouts() {
 }
 
 list() {
-  declarations c mako_raft.h >"$work/c"
+  declarations c mako_raft_shard.h mako_raft.h >"$work/c"
   sed -n 's/^#define \(MAKO_RAFT_[A-Z_]* .\)/value \1/p' "$include"/mako_raft*.h
   grep '^enum ' "$work/c" | sed 's/^enum \([a-z_]*\) { \(.*\)}/\2/' | tr ',' '\n' | sed -n 's/^ *\(M.*[0-9]\) *$/value \1/p'
   grep -v -e '^enum ' -e '^typedef struct .*{' -e '^extern "C"' "$work/c"

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness::shard::{wait_for_voters, Layout, NAMES, PARTITIONS};
-use harness::wait::eventually;
+use harness::wait::{eventually, wait_for};
 use harness::SOON;
 use mako_raft::shard::report::{Checks, Comparison, Health, RequestPhase};
 use mako_raft::{Cancellation, Digest, Execution, ExecutionStart, Host, HostError, Log, SaveMode};
@@ -304,6 +304,8 @@ impl Plan {
         (0..4).for_each(|_| members[0].execute(8));
         for member in &members {
             wait_for_voters(&member.shard, &NAMES);
+            // A check leaves out a voter that has not joined yet, and it refuses snapshots.
+            wait_for("the first entry", || member.shard.status().unwrap().applied_index > 0);
         }
         members
     }

@@ -79,13 +79,13 @@ fn a_shard_is_installed_updated_scaled_and_moved_beside_its_twin() {
     assert_eq!(request((staging.address(0), HTTP_PORT), "GET /0", "").unwrap().0, 404);
 
     let status = production.await_status(1);
-    assert!(status.contains("Name: production.db. Level: 5."), "{status}");
+    assert!(status.contains("Name: production.db. Level: 11."), "{status}");
     assert!(status.contains("Preferred leader: none. Last backup: none."), "{status}");
     production.tool(1, "backup -o /run/data/backup", 0);
     assert!(!production.await_status(2).contains("Last backup: none"));
     let (_, metrics) = production.page(1, "/metrics").unwrap();
     for line in
-        ["{shard_name=\"production.db\"} 1", "mako_raft_level 5", "_last_backup_age_seconds "]
+        ["{shard_name=\"production.db\"} 1", "mako_raft_level 11", "_last_backup_age_seconds "]
     {
         assert!(metrics.contains(line), "{line} is not in {metrics}");
     }
