@@ -42,7 +42,7 @@ macro_rules! scenarios {
 
 scenarios! {
     a_full_follower_that_takes_nothing: ForgetFullFollower, "30-", "in vain";
-    a_voter_that_agrees_despite_its_order: HelpFormingAgain, "29-", "bootstrapped the shard";
+    a_voter_that_agrees_without_the_command: HelpFormingAgain, "84-", "p2  unformed";
     a_drain_that_waits_for_nobody: DrainForNobody, "32-", "the drain is over";
     a_deposed_leader_that_is_believed: BelieveDeposedLeader, "33-", "says: admitting incarnation";
     a_seat_that_is_not_given_up: SeatForLife, "23-", "in vain";
