@@ -106,7 +106,7 @@ finds! {
 fn campaigns_that_do_not_wait_for_a_slow_disk_are_found() {
     let without = "growth,overload,heavy-load,cluster,watermark,few-voters,learners,\
                    lasting-faults,mixed-disks,unsynced,sole-executor";
-    find(Bug::ImpatientCampaigns, 5..200, |seed| {
+    find(Bug::ImpatientCampaigns, 283..600, |seed| {
         let request =
             Request::new(seed, Profile::Durable).tuned("take-away,disks,slow-disk", without);
         run(request, Detail::Nothing).violation.map_or(Ok(()), Err)
