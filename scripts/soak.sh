@@ -136,7 +136,8 @@ snapshot_hosts() { # MODE OPTION...
       exclusively build_old_host "$release"
       for level in 0 1 10 11; do for_each_storage upgrade-at "$old_host" "$level"; done
       for_each_storage upgrade "$old_host"
-      for_each_storage upgrade-cluster "$old_bank" "$old_command"
+      # An archive needs data directories.
+      [ "${storages[*]}" = memory ] || drive upgrade-cluster "$old_bank" "$old_command"
       for_each_storage backup-releases "$old_bank" "$old_command"
       ;;
   esac

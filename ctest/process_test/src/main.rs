@@ -63,7 +63,7 @@ Usage: process-test list
        process-test slow-scan
        process-test upgrade disk|memory OLD_HOST
        process-test upgrade-at disk|memory OLD_HOST 0|1|10|11
-       process-test upgrade-cluster disk|memory OLD_BANK OLD_COMMAND
+       process-test upgrade-cluster OLD_BANK OLD_COMMAND
        process-test record-bursts OLD_HOST
        process-test disk MINUTES MEGABYTES SEED
        process-test rebuild MEGABYTES
@@ -147,9 +147,9 @@ fn run(arguments: &[&str]) -> Option<()> {
             let (plan, new) = (plan.storage(storage(place)?), programs::path("snapshot_host"));
             soak::upgrade::levels::run(plan, level.parse().ok()?, old.as_ref(), &new)?;
         }
-        ["upgrade-cluster", place, bank, command] => {
+        ["upgrade-cluster", bank, command] => {
             let (bank, command) = (absolute(bank).ok()?, absolute(command).ok()?);
-            soak::upgrade::cluster::run(plan.storage(storage(place)?), &bank, &command);
+            soak::upgrade::cluster::run(plan.storage(Storage::Disk), &bank, &command);
         }
         ["upgrade", place, old] => {
             let (plan, new) = (plan.storage(storage(place)?), programs::path("snapshot_host"));
