@@ -703,6 +703,19 @@ uint64_t mako_raft_watermark(void);
 // It is 0 at first, and while a snapshot is loaded. The call does not block.
 uint64_t mako_raft_replay_floor(void);
 
+// For readers of a host with a watermark. Returns the timestamp up to which the host has applied every
+// transaction, once that is at least `timestamp` or `timeout_ms` have passed. Unlike the replay floor,
+// it also rises during a save. It is 0 at first, and while the database is missing, loading or diverged.
+uint64_t mako_raft_wait_until_applied(uint64_t timestamp,
+                                      uint32_t timeout_ms);
+
+// Waits until the host has been given every log that was committed before this call, on any replica.
+// A read that follows is linearizable. It cannot be called from a callback.
+//
+// Errors: MAKO_RAFT_UNAVAILABLE after `timeout_ms`, or at once if this replica cannot serve reads;
+// MAKO_RAFT_SHUT_DOWN unless a replica is running; MAKO_RAFT_INVALID with several Raft groups.
+mako_raft_status mako_raft_read_barrier(uint32_t timeout_ms);
+
 // For a host whose timestamps can run out. `own` is the highest that it can handle, and `unreported`
 // is assumed for a member that has declared nothing. Once half of the lowest limit is used, the log
 // and the status warn. It can be called at any time, and holds until the shutdown.

@@ -159,7 +159,7 @@ enum mako_raft_status
     // It is safe to submit it again. From mako_raft_wait_for_submit and the functions that shut
     // down: some accepted logs were not delivered here, although other replicas may have them.
     MAKO_RAFT_LOST = 9,
-    // From mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now. From a
+    // From a read barrier: this replica cannot serve a linearizable read now. From a
     // channel: its cluster epoch has ended. From mako_raft_shard_backup: the backup may be stale.
     MAKO_RAFT_UNAVAILABLE = 10,
     // Only from mako_raft_receipt_wait: the log was accepted, and this replica will never learn or
@@ -607,6 +607,11 @@ void mako_raft_cluster_finish_load(const struct mako_raft_cluster *cluster);
 // while loading such a snapshot. If the shard has not joined the cluster, its data is that of a
 // single shard. This replica then does not lead, so the shard still works without the cluster file.
 void mako_raft_cluster_note_transactions(const struct mako_raft_cluster *cluster);
+
+// Declares that this host finds its data even after `mako-raft restore --grow` has added shards,
+// because no key's shard follows from their number. Call it before the replica starts. Any other host
+// does not lead such a cluster.
+void mako_raft_cluster_allow_growth(const struct mako_raft_cluster *cluster);
 
 // Returns a new gate, which is closed. Never null.
 struct mako_raft_gate *mako_raft_gate_new(void);

@@ -92,6 +92,10 @@ class Cluster {
   // lead. It does nothing without a cluster.
   void note_transactions() const { mako_raft_cluster_note_transactions(handle_.get()); }
 
+  // Declares that this host finds its data even after `mako-raft restore --grow` has added shards.
+  // Call it before the replica starts. It does nothing without a cluster.
+  void allow_growth() const { mako_raft_cluster_allow_growth(handle_.get()); }
+
   // Declares whether this host accepts channels. Call it with true before the host's first start.
   // With false, it also makes accept_channel return.
   void set_accepts_channels(bool accepts) const {

@@ -52,7 +52,7 @@ pub use position::Position;
 pub use replay::Replay;
 pub use rewrite::{
     check_restored_entry, imported_log_start, is_adoption, joined_place, opening_in,
-    rename_cluster, restored_log_start, strip_entry,
+    restored_log_start, set_place, strip_entry,
 };
 pub(crate) use running::{ensure_snapshot, from_memory_through, open_complete, scratch_directory};
 pub use running::{from_replica, RunningReplica};

@@ -86,10 +86,10 @@ pub fn opening_in(entry: &Entry) -> Option<Opening> {
     }
 }
 
-/// If the shard has joined a cluster with this entry, it now joins one of this name.
-pub fn rename_cluster(entry: &mut Entry, name: &str) {
-    if let Some(place) = joined_place(entry) {
-        let join = ClusterEntry::Join(Place { name: name.to_owned(), ..place });
+/// If the shard has joined a cluster with this entry, it now takes this place instead.
+pub fn set_place(entry: &mut Entry, place: &Place) {
+    if joined_place(entry).is_some() {
+        let join = ClusterEntry::Join(place.clone());
         entry.data = with_control_body(&entry.data, &Control::Cluster(join).encode());
     }
 }

@@ -32,7 +32,7 @@ pub enum mako_raft_status {
     /// It is safe to submit it again. From mako_raft_wait_for_submit and the functions that shut
     /// down: some accepted logs were not delivered here, although other replicas may have them.
     MAKO_RAFT_LOST = 9,
-    /// From mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now. From a
+    /// From a read barrier: this replica cannot serve a linearizable read now. From a
     /// channel: its cluster epoch has ended. From mako_raft_shard_backup: the backup may be stale.
     MAKO_RAFT_UNAVAILABLE = 10,
     /// Only from mako_raft_receipt_wait: the log was accepted, and this replica will never learn or

@@ -1,6 +1,7 @@
 //! The global functions for a host with a watermark.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::host::FailoverHost;
 use super::{directory, lifecycle, registration, submission, HelperError};
@@ -39,6 +40,21 @@ pub fn watermark() -> u64 {
 /// As [`crate::Shard::replay_floor`]. It is 0 before `setup2`.
 pub fn replay_floor() -> u64 {
     directory::first_port().map_or(0, |partition| partition.replay_floor())
+}
+
+/// Waits for at most `timeout` until the host has applied every transaction up to `timestamp`, and
+/// returns how far it has. That is 0 before `setup2`, and while the database is missing or diverged.
+pub fn wait_until_applied(timestamp: u64, timeout: Duration) -> u64 {
+    directory::first_port().map_or(0, |partition| partition.wait_until_applied(timestamp, timeout))
+}
+
+/// As [`crate::Shard::read_barrier`], but it waits for the result.
+///
+/// # Errors
+/// Those of that barrier, and `ShutDown` unless a replica is running.
+pub fn read_barrier(timeout: Duration) -> Result<(), crate::Error> {
+    let barrier = lifecycle::instance().ok_or(crate::Error::ShutDown)?.read_barrier(timeout);
+    barrier.wait()
 }
 
 /// The cluster that this shard belongs to. It is `None` before `setup`, and without `raft.cluster`.

@@ -33,7 +33,10 @@ pub use host::{CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallbac
 pub use crate::types::snapshot::{OnStepDown, SaveMode};
 #[doc(inline)]
 pub use host::{FailoverHost, FailoverLog};
-pub use failover::{cluster, promise, register_failover, replay_floor, set_timestamp_limit, timestamp_limit, watermark};
+pub use failover::{
+    cluster, promise, read_barrier, register_failover, replay_floor, set_timestamp_limit, timestamp_limit,
+    wait_until_applied, watermark,
+};
 #[doc(inline)]
 pub use host::DigestCallback;
 pub use registration::register_digest;

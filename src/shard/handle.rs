@@ -13,7 +13,6 @@ use crate::replica::output;
 use crate::runtime::{in_callback, Partition, Refusal};
 use crate::transport::PublishedText;
 use crate::types::members::{MemberRequest, Verdict};
-use crate::types::read::ReadError;
 use crate::types::snapshot::{RefusalKind, RequestState};
 
 use super::adapter::PartitionLink;
@@ -369,23 +368,11 @@ impl Shard {
     /// ```
     #[must_use = "a read is linearizable only after `.wait()` or `.await` has succeeded"]
     pub fn read_barrier(&self, timeout: Duration) -> Pending<()> {
+        let Err(error) = self.instance.check_found(|| Error::Unavailable(SEARCHING.into())) else {
+            return self.instance.read_barrier(timeout);
+        };
         let (completer, result) = pending();
-        if let Err(error) = self.instance.check_found(|| Error::Unavailable(SEARCHING.into())) {
-            completer.complete(Err(error));
-        } else if self.instance.live.has_one_group() {
-            let runtime = &self.instance.runtime;
-            let failure = runtime.failure_cell().clone();
-            let end = move |end| {
-                completer.complete(match end {
-                    Err(ReadError::ShuttingDown) => Err(Error::ended(failure.reason())),
-                    end => end.map_err(Error::from),
-                });
-            };
-            runtime.start_read(timeout, Box::new(end));
-        } else {
-            let reason = "a read barrier needs a shard whose partitions all have the same voters";
-            completer.complete(Err(Error::Invalid(reason.to_owned())));
-        }
+        completer.complete(Err(error));
         result
     }
 

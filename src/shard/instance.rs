@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use crate::config::cluster::{voters_of, ClusterFile, ListedShard};
 use crate::config::members::{other_shards, read_history, read_lineage, MemberTable};
@@ -18,10 +19,12 @@ use crate::storage::disk::{self, DiskError, FileSystem, RealFiles};
 use crate::storage::snapshot::spill_directory;
 use crate::transport::{listen, own_addresses, ClusterPeers};
 use crate::types::cluster::Listing;
+use crate::types::read::ReadError;
 
 use super::last_backup::LastBackup;
 use super::live_configuration::LiveConfiguration;
-use super::{certificates, plaintext, run_id, runtime_config, Error};
+use super::pending::pending;
+use super::{certificates, plaintext, run_id, runtime_config, Error, Pending};
 
 /// The part of a replica that its handle shares with its status endpoint.
 pub(crate) struct Instance {
@@ -34,6 +37,25 @@ pub(crate) struct Instance {
 }
 
 impl Instance {
+    /// See [`super::Shard::read_barrier`].
+    pub fn read_barrier(&self, timeout: Duration) -> Pending<()> {
+        let (completer, result) = pending();
+        if self.live.has_one_group() {
+            let failure = self.runtime.failure_cell().clone();
+            let end = move |end| {
+                completer.complete(match end {
+                    Err(ReadError::ShuttingDown) => Err(Error::ended(failure.reason())),
+                    end => end.map_err(Error::from),
+                });
+            };
+            self.runtime.start_read(timeout, Box::new(end));
+        } else {
+            let reason = "a read barrier needs a shard whose partitions all have the same voters";
+            completer.complete(Err(Error::Invalid(reason.to_owned())));
+        }
+        result
+    }
+
     /// What the members have published, by name.
     pub fn published(&self) -> BTreeMap<String, String> {
         self.live.name_texts(&self.runtime.texts())

@@ -144,6 +144,11 @@ static void promises_and_the_shutdown_release_logs(bool has_handle) {
   hold_a_log();
   CHECK(promise(1, 10) == MAKO_RAFT_OK && sem_wait(&applied) == 0);
   while (replay_floor() != 10) sched_yield();
+  if (!has_handle) {
+    CHECK(mako_raft_wait_until_applied(10, 30000) == 10 &&
+          mako_raft_wait_until_applied(11, 1) == 10);
+    CHECK(mako_raft_read_barrier(30000) == MAKO_RAFT_OK);
+  }
   CHECK(last_log.slot == 2 && last_log.is_own && last_log.cut == MAKO_RAFT_NO_CUT);
 
   CHECK(pthread_create(&worker, NULL, work, NULL) == 0 && sem_wait(&entered) == 0);

@@ -165,3 +165,12 @@ pub unsafe extern "C" fn mako_raft_cluster_note_transactions(cluster: *const mak
     // SAFETY: null or a live handle.
     unsafe { with(cluster, Cluster::note_transactions) }
 }
+
+/// Declares that this host finds its data even after `mako-raft restore --grow` has added shards,
+/// because no key's shard follows from their number. Call it before the replica starts. Any other host
+/// does not lead such a cluster.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn mako_raft_cluster_allow_growth(cluster: *const mako_raft_cluster) {
+    // SAFETY: null or a live handle.
+    unsafe { with(cluster, Cluster::allow_growth) }
+}

@@ -3,8 +3,9 @@
 use std::ffi::c_void;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::Arc;
+use std::time::Duration;
 
-use crate::ffi::boundary::{checked, infallible, not_null, reading};
+use crate::ffi::boundary::{checked, checked_with, infallible, not_null, reading};
 use crate::ffi::callbacks::{mako_raft_destructor, mako_raft_failure_callback, Context};
 use crate::ffi::modules::Purpose;
 use crate::ffi::{c_text, exiting, mako_raft_status};
@@ -169,6 +170,29 @@ pub extern "C" fn mako_raft_watermark() -> u64 {
 #[unsafe(no_mangle)]
 pub extern "C" fn mako_raft_replay_floor() -> u64 {
     reading(0, helper::replay_floor)
+}
+
+/// For readers of a host with a watermark. Returns the timestamp up to which the host has applied every
+/// transaction, once that is at least `timestamp` or `timeout_ms` have passed. Unlike the replay floor,
+/// it also rises during a save. It is 0 at first, and while the database is missing, loading or diverged.
+#[unsafe(no_mangle)]
+pub extern "C" fn mako_raft_wait_until_applied(timestamp: u64, timeout_ms: u32) -> u64 {
+    infallible(0, || {
+        helper::wait_until_applied(timestamp, Duration::from_millis(timeout_ms.into()))
+    })
+}
+
+/// Waits until the host has been given every log that was committed before this call, on any replica.
+/// A read that follows is linearizable. It cannot be called from a callback.
+///
+/// Errors: MAKO_RAFT_UNAVAILABLE after `timeout_ms`, or at once if this replica cannot serve reads;
+/// MAKO_RAFT_SHUT_DOWN unless a replica is running; MAKO_RAFT_INVALID with several Raft groups.
+#[unsafe(no_mangle)]
+pub extern "C" fn mako_raft_read_barrier(timeout_ms: u32) -> mako_raft_status {
+    checked_with(|| {
+        helper::read_barrier(Duration::from_millis(timeout_ms.into()))
+            .map_err(|error| (mako_raft_status::of_shard(&error), error.to_string()))
+    })
 }
 
 /// For a host whose timestamps can run out. `own` is the highest that it can handle, and `unreported`

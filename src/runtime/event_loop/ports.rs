@@ -234,6 +234,8 @@ impl Ports for GroupPorts<'_> {
     fn publish(&mut self, replica: &Replica, outputs: &mut Outputs) {
         self.group.state.set_watermark(replica.acknowledged());
         if self.group.is_only_group {
+            // First, so that no thread sees a floor above it.
+            self.group.state.applied_timestamp().set(replica.applied_timestamp());
             self.group.state.set_replay_floor(replica.replay_floor());
         }
         let Some(cluster) = &self.group.cluster else { return };

@@ -33,6 +33,7 @@ struct Shared {
     failed: AtomicU64,
     is_loaded: AtomicBool,
     has_transactions: AtomicBool,
+    can_grow: AtomicBool,
     wakeup: Mutex<Option<Arc<Wakeup>>>,
 }
 
@@ -107,6 +108,13 @@ impl Cluster {
         }
     }
 
+    /// Declares that this host finds its data even after `mako-raft restore --grow` has added shards,
+    /// because no key's shard follows from their number. Call it before the replica starts. Any other
+    /// host does not lead such a cluster.
+    pub fn allow_growth(&self) {
+        self.0.can_grow.store(true, Ordering::Release);
+    }
+
     /// Declares whether this host accepts channels. Call it with `true` before the host's first
     /// start. With `false`, it also makes [`Self::accept_channel`] return.
     pub fn set_accepts_channels(&self, accepts: bool) {
@@ -168,6 +176,7 @@ impl Cluster {
             failed,
             is_loaded,
             has_transactions: false.into(),
+            can_grow: false.into(),
             wakeup,
         }))
     }
@@ -248,6 +257,9 @@ impl Cluster {
 
     pub(in crate::runtime) fn report_requests(&self, replica: &mut Replica) {
         replica.set_accepts_channels(self.0.channels.is_accepting());
+        if self.0.can_grow.load(Ordering::Acquire) {
+            replica.allow_cluster_growth();
+        }
         for incident in self.0.channels.take_incidents() {
             match incident {
                 Incident::Exchange(exchange, result) => replica.cluster_exchange(exchange, result),

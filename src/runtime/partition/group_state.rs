@@ -7,6 +7,7 @@ use crate::ids::{GroupId, ProcessId};
 use crate::replica::notifier::HostReport;
 use crate::runtime::snapshot::{ActiveJobs, DigestJobs, Inbox};
 use crate::runtime::threads::failure::Failure;
+use crate::runtime::threads::sync::Gauge;
 use crate::runtime::threads::wakeup::Wakeup;
 
 /// Only the event loop calls the setters, except for [`GroupState::report_hang`].
@@ -21,6 +22,7 @@ pub struct GroupState {
     has_reported_hang: AtomicBool,
     watermark: AtomicU64,
     replay_floor: AtomicU64,
+    applied_timestamp: Gauge,
     inbox: Arc<Inbox>,
     host_reports: Inbox<HostReport>,
     jobs: Arc<ActiveJobs>,
@@ -41,6 +43,7 @@ impl GroupState {
             has_reported_hang: false.into(),
             watermark: 0.into(),
             replay_floor: 0.into(),
+            applied_timestamp: Gauge::default(),
             inbox,
             host_reports: Inbox::new(wakeup.clone()),
             jobs,
@@ -112,6 +115,10 @@ impl GroupState {
 
     pub fn replay_floor(&self) -> u64 {
         self.replay_floor.load(Ordering::Acquire)
+    }
+
+    pub fn applied_timestamp(&self) -> &Gauge {
+        &self.applied_timestamp
     }
 
     pub fn inbox(&self) -> &Arc<Inbox> {

@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::apply_queue::ApplyQueue;
 use super::buffers::Buffers;
@@ -72,6 +72,11 @@ impl Partition {
     /// The timestamp up to which the host has applied every transaction, in all partitions.
     pub fn replay_floor(&self) -> u64 {
         self.group.replay_floor()
+    }
+
+    /// The timestamp at which the host can be read, once it is `wanted` or `timeout` has passed.
+    pub fn wait_until_applied(&self, wanted: u64, timeout: Duration) -> u64 {
+        self.group.applied_timestamp().wait_for(wanted, timeout)
     }
 
     /// The highest timestamp that the host has submitted or promised here.

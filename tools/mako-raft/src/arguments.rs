@@ -381,13 +381,17 @@ pub struct Import {
     Run it for one process only, as the user that the replica will run as. Start that replica, \
     and the others without data, in any order. Do not run mako-raft init. \
     The new shard may have any addresses and size, but needs the same \
-    partitions.")]
+    partitions unless --grow is given.")]
 pub struct Restore {
     #[command(flatten)]
     pub shard: NewShard,
     /// Allows a backup of a shard with another name than raft.shard_name, or of a cluster with another name
     #[arg(long)]
     pub rename: bool,
+    /// Allows more partitions than the backup has, and further shards at the end of the cluster file. It needs a
+    /// host with a watermark, such as Mako. Give an added shard the same backup as shard 0
+    #[arg(long)]
+    pub grow: bool,
     /// Chooses among several backups of a cluster in one directory
     #[arg(long, value_name = "NUMBER")]
     pub epoch: Option<u64>,

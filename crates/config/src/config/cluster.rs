@@ -50,6 +50,11 @@ impl ListedShard {
         self.name.as_ref().map(ShardName::as_str)
     }
 
+    /// The number of its partitions.
+    pub fn partitions(&self) -> usize {
+        self.topology.partitions.len()
+    }
+
     /// According to its files, which may be stale.
     pub fn voters(&self) -> Vec<ShardMember> {
         voters_of(&self.topology)

@@ -214,6 +214,21 @@ impl Audit {
         }
     }
 
+    /// Checks that a reader at the timestamp `applied` finds no transaction that was dropped.
+    pub fn check_readable(&self, process: usize, database: &Database, applied: u64) -> Checked {
+        if self.has_unsettled || self.is_given_up {
+            return Ok(());
+        }
+        let visible = database.accounts().filter(|account| account.timestamp <= applied);
+        match visible.filter_map(|account| account.writer).find(|id| !self.delivered.contains(id)) {
+            Some(id) => Violation::new(
+                "a reader at the applied timestamp sees no dropped transaction",
+                format!("p{process} has transaction {id} at {applied}"),
+            ),
+            None => Ok(()),
+        }
+    }
+
     /// Checks a database after everything has been delivered.
     pub fn check_end(&self, place: Place, database: &Database) -> Checked {
         self.check_start(place, database, Term(u64::MAX))

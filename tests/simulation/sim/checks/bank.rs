@@ -19,12 +19,16 @@ pub(super) fn check_floor(world: &mut World, id: LifeId) -> Checked {
         return Ok(());
     };
     let (before, database_use) = (applier.floor.published(), applier.database_use());
-    applier.floor.publish(life.replica.replay_floor(), database_use)?;
+    let applied = life.replica.applied_timestamp();
+    applier.floor.publish(life.replica.replay_floor(), applied, database_use)?;
     let shard = &world.cx.shards[life.shard];
     if world.cx.exempt_if(shard.has_wrong_replay, Exemption::WrongDatabase)
         || !shard.audit.follows(life.lineage)
     {
         return Ok(());
+    }
+    if applier.floor.published() > before {
+        shard.audit.check_readable(life.machine, bank.accounts.database(), applied)?;
     }
     applier.floor.check_contents(before, bank.accounts.database(), &shard.audit)
 }

@@ -15,6 +15,8 @@ const IS_APPLIED: &str = "everything up to the replay floor has been applied";
 const STAYS_BELOW_CALLS: &str = "no undo and no start goes below the replay floor";
 const IS_FIXED: &str = "the replay floor stays fixed during a save";
 const IS_RESET: &str = "the replay floor is 0 during a load, and falls at no other time";
+const NEVER_FALLS: &str =
+    "the applied timestamp is 0, or at least the floor and its earlier values";
 pub const CATCHES_UP: &str = "the replay floor reaches the last transaction";
 
 /// What the host is doing with its whole database.
@@ -26,6 +28,9 @@ pub enum Use {
 }
 
 pub struct Floor {
+    /// The replay floor itself.
+    fixed: u64,
+    /// The higher of that and the applied timestamp, which promises the same to readers.
     published: u64,
     /// Numbers the deliveries in the order of the Raft log.
     next_number: u64,
@@ -36,28 +41,34 @@ pub struct Floor {
 
 impl Floor {
     pub fn new(partitions: usize) -> Self {
-        Self { published: 0, next_number: 0, waiting: vec![VecDeque::new(); partitions] }
+        Self { fixed: 0, published: 0, next_number: 0, waiting: vec![VecDeque::new(); partitions] }
     }
 
     pub fn published(&self) -> u64 {
         self.published
     }
 
+    pub fn replay_floor(&self) -> u64 {
+        self.fixed
+    }
+
     fn violation(&self, check: &'static str, what: String) -> Checked {
         Violation::new(check, format!("at floor {}: {what}", self.published))
     }
 
-    /// The replica has ended a turn with this floor.
-    pub fn publish(&mut self, floor: u64, database_use: Use) -> Checked {
+    /// The replica has ended a turn with this floor and this applied timestamp.
+    pub fn publish(&mut self, floor: u64, applied: u64, database_use: Use) -> Checked {
         let (check, holds) = match database_use {
-            Use::Load => (IS_RESET, floor == 0),
-            Use::Save => (IS_FIXED, floor == self.published),
-            Use::Replay => (IS_RESET, floor >= self.published),
+            Use::Load => (IS_RESET, floor == 0 && applied == 0),
+            _ if applied != 0 && applied < floor.max(self.published) => (NEVER_FALLS, false),
+            Use::Save => (IS_FIXED, floor == self.fixed),
+            Use::Replay => (IS_RESET, floor >= self.fixed),
         };
         if !holds {
-            return self.violation(check, format!("it becomes {floor}"));
+            return self.violation(check, format!("it becomes {floor}, with {applied} applied"));
         }
-        self.published = floor;
+        let earlier = if database_use == Use::Load { 0 } else { self.published };
+        (self.fixed, self.published) = (floor, floor.max(applied).max(earlier));
         Ok(())
     }
 

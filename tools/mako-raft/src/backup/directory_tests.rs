@@ -140,7 +140,7 @@ impl Directory {
         let path = disk::group_directory(place.path(), GroupId(0));
         let reader = Reader::new(&backup[..]).unwrap();
         let replay = mako_raft::backup::Replay::new(reader, "backup".into(), None).unwrap();
-        restore::write_log(replay, &path, options(), None, None).unwrap();
+        restore::write_log(replay, &path, options(), None, None, None).unwrap();
         crate::log_files::run(&Log::Verify { directory: path.clone() }).unwrap();
         let survey = Survey::of_log(&path).unwrap();
         (survey.first_index, survey.last_index)

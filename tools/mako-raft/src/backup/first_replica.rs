@@ -23,7 +23,7 @@ pub struct FirstReplica {
     name: String,
     data_dir: PathBuf,
     options: DiskOptions,
-    place: Option<Place>,
+    cluster: Option<(ClusterFile, Place)>,
 }
 
 impl FirstReplica {
@@ -46,12 +46,11 @@ impl FirstReplica {
             partitions: group.partitions.clone(),
             ..DiskOptions::new(topology.names_fingerprint, process.id, group.id)
         };
-        let cluster = ClusterFile::of(&replicas.configuration);
-        let place =
-            cluster.map_err(|error| Unfinished::Arguments(error.to_string()))?.map(|it| it.1);
+        let cluster = ClusterFile::of(&replicas.configuration)
+            .map_err(|error| Unfinished::Arguments(error.to_string()))?;
         check_empty(data_dir)?;
         let (name, data_dir) = (process.name.clone(), data_dir.clone());
-        Ok(Self { replicas, name, data_dir, options, place })
+        Ok(Self { replicas, name, data_dir, options, cluster })
     }
 
     pub fn settings(&self) -> &Settings {
@@ -60,7 +59,22 @@ impl FirstReplica {
 
     /// Its shard's place in a cluster.
     pub fn place(&self) -> Option<&Place> {
-        self.place.as_ref()
+        self.cluster.as_ref().map(|(_, place)| place)
+    }
+
+    /// Each worker of Mako calls the helper with its own number in the other shards.
+    pub fn check_equal_partitions(&self) -> Result<(), Unfinished> {
+        let here = self.options.partitions.len();
+        let shards = self.cluster.iter().flat_map(|(file, _)| &file.shards);
+        match shards.enumerate().find(|(_, shard)| shard.partitions() != here) {
+            None => Ok(()),
+            Some((number, other)) => Err(Unfinished::Arguments(format!(
+                "this shard has {here} partitions, but shard {number} has {} in {}; all shards of \
+                 a cluster must grow to the same number. Nothing was changed",
+                other.partitions(),
+                other.files.join(", ")
+            ))),
+        }
     }
 
     pub fn options(&self) -> DiskOptions {

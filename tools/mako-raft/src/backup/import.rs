@@ -24,7 +24,7 @@ pub fn run(arguments: &Import) -> Result<String, Unfinished> {
     let staging = first.stage()?;
     let mut seed = Seed::create(&staging.path(), options)?;
     seed.begin_after_files(&slots)?;
-    seed.finish(false)?;
+    seed.finish(None)?;
     staging.commit()?;
     Ok(format!(
         "Created a shard that continues the host's files on {}.\n{}",

@@ -4,12 +4,14 @@
 //! - `sources.rs`: chooses the replica
 //! - `restore.rs`, `import.rs`: create a new shard from a backup, or from a host's own files
 //! - `first_replica.rs`, `seed.rs`: the replica that both prepare, and its Raft log
+//! - `growth/`: adds partitions and shards during a restore
 //! - `retained.rs`: fetches a backup that a replica sends itself
 //! - `set.rs`: the directory with the backup of a cluster
 //! - `streams.rs`: files, standard input and output, and the progress line
 
 mod create;
 mod first_replica;
+mod growth;
 mod import;
 mod restore;
 mod retained;

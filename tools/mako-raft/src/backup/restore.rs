@@ -4,14 +4,15 @@ use std::path::{Path, PathBuf};
 
 use mako_raft::backup::archive::Damage;
 use mako_raft::backup::{
-    joined_place, rename_cluster, BackupError, DirectorySource, DirectoryStream, Item, Reader,
-    Replay, Summary,
+    joined_place, set_place, BackupError, DirectorySource, DirectoryStream, Item, Reader, Replay,
+    Summary,
 };
 use mako_raft::ids::{LogIndex, PartitionId};
 use mako_raft::storage::disk::{self, DiskOptions, RealFiles};
 use mako_raft::types::cluster::Place;
 
 use super::first_replica::FirstReplica;
+use super::growth::Growth;
 use super::seed::Seed;
 use super::{streams, BackupSet, Progress};
 use crate::archive::{self, Archive, Point};
@@ -20,13 +21,24 @@ use crate::Unfinished;
 
 pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let first = FirstReplica::new(&arguments.shard)?;
-    let (settings, ours, options) = (first.settings(), first.place().cloned(), first.options());
-    let Input { replay, note, mut progress, is_cut_alone } = open_input(arguments, ours.as_ref())?;
+    let (settings, ours, options) = (first.settings(), first.place(), first.options());
+    if arguments.grow {
+        first.check_equal_partitions()?;
+    }
+    let Input { replay, note, mut progress, is_cut_alone, is_added } = open_input(arguments, ours)?;
     let (name, is_one_file) = (replay.file().display().to_string(), progress.is_none());
     let in_backup = |cause| format!("{name}: {cause}");
-    check_partitions(&replay.summary().holdings.partitions, &options).map_err(in_backup)?;
+    let growth = if arguments.grow {
+        Some(Growth::new(&replay.summary().holdings, &options.partitions).map_err(in_backup)?)
+    } else {
+        check_partitions(&replay.summary().holdings.partitions, &options).map_err(in_backup)?;
+        None
+    };
     let names = replay.summary().shard_name.as_ref().zip(settings.shard_name.as_ref());
-    if let Some((theirs, ours)) = names.filter(|(theirs, ours)| theirs != ours && !arguments.rename)
+    if let Some((theirs, ours)) = names
+        && theirs != ours
+        && !arguments.rename
+        && !is_added
     {
         return Err(in_backup(format!(
             "it is a backup of the shard {theirs}, but the files describe {ours}; if that is \
@@ -35,9 +47,14 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         .into());
     }
     let staging = first.stage()?;
-    let cluster_name = ours.as_ref().map(|it| it.name.as_str());
-    let Written { summary, place } =
-        write_log(replay, &staging.path(), options, cluster_name, progress.as_mut())?;
+    let Written { summary, place } = match (growth, ours) {
+        (Some(growth), Some(ours)) if is_added => {
+            write_added_shard(replay, &staging.path(), options, ours, growth)?
+        }
+        (growth, _) => {
+            write_log(replay, &staging.path(), options, ours, growth, progress.as_mut())?
+        }
+    };
     drop(progress);
     if let Some(place) = place.as_ref()
         && is_cut_alone
@@ -48,8 +65,8 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         ))
         .into());
     }
-    if let Some((theirs, ours)) = place.zip(ours) {
-        check_place(&theirs, &ours, arguments.rename).map_err(in_backup)?;
+    if let Some((theirs, ours)) = place.as_ref().zip(ours) {
+        check_place(theirs, ours, arguments, is_added).map_err(in_backup)?;
     }
     staging.commit()?;
 
@@ -59,7 +76,8 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     } else {
         super::describe_state(&summary, "")
     };
-    Ok(format!("Restored {summary}.\n{note}{}", first.next_steps("")))
+    let verb = if is_added { "Created an empty shard that joins" } else { "Restored" };
+    Ok(format!("{verb} {summary}.\n{note}{}", first.next_steps("")))
 }
 
 /// What a restore reads.
@@ -71,6 +89,8 @@ struct Input {
     progress: Option<Progress>,
     /// Its end was chosen without regard to other shards.
     is_cut_alone: bool,
+    /// It is the backup of another shard, because the cluster has gained this one.
+    is_added: bool,
 }
 
 fn open_input(arguments: &Restore, place: Option<&Place>) -> Result<Input, Unfinished> {
@@ -80,20 +100,27 @@ fn open_input(arguments: &Restore, place: Option<&Place>) -> Result<Input, Unfin
     let needs_archive = time.is_some() || !chain.is_empty();
     if needs_archive || !is_file && Archive::is_one(path) && arguments.epoch.is_none() {
         let (replay, note) = archive::choose(&Archive::open(path)?, &arguments.point, place)?;
-        return Ok(Input { replay, note, progress: progress(), is_cut_alone: place.is_none() });
+        let is_cut_alone = place.is_none();
+        return Ok(Input { replay, note, progress: progress(), is_cut_alone, is_added: false });
     }
     let has_log = || disk::logged_groups(&RealFiles, path).is_ok_and(|groups| !groups.is_empty());
     let (mut note, is_cut_alone) = (String::new(), end.is_some());
+    let is_added = arguments.grow && place.is_some_and(|place| place.shard > 0);
     if !is_file && has_log() && BackupSet::all_in(path)?.is_empty() {
         if end.is_none() {
             note +=
                 "It has what that replica knew to be committed, and others may have had more.\n";
         }
         let replay = open_directory(path, end)?;
-        return Ok(Input { replay, note, progress: progress(), is_cut_alone });
+        return Ok(Input { replay, note, progress: progress(), is_cut_alone, is_added });
     }
-    let replay = streams::open_backup(&verified_backup(arguments, place)?, "restoring", end)?;
-    Ok(Input { replay, note, progress: None, is_cut_alone })
+    let (file, is_added) = if is_file {
+        (verified_file(arguments)?, is_added)
+    } else {
+        verified_part(arguments, place)?
+    };
+    let replay = streams::open_backup(&file, "restoring", end)?;
+    Ok(Input { replay, note, progress: None, is_cut_alone, is_added })
 }
 
 fn open_directory(path: &Path, end: Option<LogIndex>) -> Result<Replay<'static>, String> {
@@ -107,17 +134,28 @@ fn open_directory(path: &Path, end: Option<LogIndex>) -> Result<Replay<'static>,
     Ok(Replay::new(reader, path.to_owned(), end)?)
 }
 
-/// The file to restore. A pipe can be read only once, so it is verified while it is restored.
-fn verified_backup(arguments: &Restore, place: Option<&Place>) -> Result<PathBuf, Unfinished> {
-    let (path, wrong) = (&arguments.backup, |text: &str| Unfinished::Arguments(text.to_owned()));
-    if !streams::is_standard(path) && path.is_dir() {
-        let set = BackupSet::choose(path, arguments.epoch)?;
-        let place =
-            place.ok_or_else(|| wrong("the backup of a cluster needs files with raft.cluster"))?;
-        return Ok(set.verified_part(place.shard.into())?);
+/// The part of a cluster's backup that this shard needs, and whether the cluster has gained the shard.
+fn verified_part(
+    arguments: &Restore,
+    place: Option<&Place>,
+) -> Result<(PathBuf, bool), Unfinished> {
+    let set = BackupSet::choose(&arguments.backup, arguments.epoch)?;
+    let wrong = |text: &str| Unfinished::Arguments(text.to_owned());
+    let place =
+        place.ok_or_else(|| wrong("the backup of a cluster needs files with raft.cluster"))?;
+    let is_added = usize::from(place.shard) >= set.shards()?;
+    if is_added && !arguments.grow {
+        return Err(wrong(&format!("the backup has no {place}; to add shards, add --grow")));
     }
+    Ok((set.verified_part(if is_added { 0 } else { place.shard.into() })?, is_added))
+}
+
+/// A pipe can be read only once, so it is verified while it is restored.
+fn verified_file(arguments: &Restore) -> Result<PathBuf, Unfinished> {
+    let path = &arguments.backup;
     if arguments.epoch.is_some() {
-        return Err(wrong("--epoch needs the directory with the backups of a cluster"));
+        let text = "--epoch needs the directory with the backups of a cluster";
+        return Err(Unfinished::Arguments(text.to_owned()));
     }
     if !streams::is_standard(path) && path.is_file() {
         super::verify(path)?;
@@ -125,11 +163,18 @@ fn verified_backup(arguments: &Restore, place: Option<&Place>) -> Result<PathBuf
     Ok(path.clone())
 }
 
-fn check_place(theirs: &Place, ours: &Place, may_rename: bool) -> Result<(), String> {
+fn check_place(
+    theirs: &Place,
+    ours: &Place,
+    arguments: &Restore,
+    is_added: bool,
+) -> Result<(), String> {
     let difference = format!("it is a backup of {theirs}, but the files describe {ours}");
-    if (theirs.shard, theirs.shards) != (ours.shard, ours.shards) {
+    if theirs.shard != ours.shard && !is_added || theirs.shards > ours.shards {
         Err(difference)
-    } else if theirs.name != ours.name && !may_rename {
+    } else if theirs.shards < ours.shards && !arguments.grow {
+        Err(format!("{difference}; to add shards, add --grow. Nothing was changed"))
+    } else if theirs.name != ours.name && !arguments.rename {
         Err(format!("{difference}; if that is intended, add --rename. Nothing was changed"))
     } else {
         Ok(())
@@ -142,9 +187,10 @@ fn check_partitions(found: &[PartitionId], options: &DiskOptions) -> Result<(), 
         return Ok(());
     }
     let (found, here) = (found.len(), options.partitions.len());
+    let advice = if found < here { "; to add partitions, add --grow" } else { "" };
     Err(format!(
         "it has {found} partitions, which do not match the {here} in the shard's files or \
-         in --partitions"
+         in --partitions{advice}"
     ))
 }
 
@@ -155,22 +201,27 @@ pub(super) struct Written {
     place: Option<Place>,
 }
 
-/// If the shard belongs to a cluster, that gets `cluster_name`.
+/// If the shard belongs to a cluster, it gets the place `ours`.
 pub(super) fn write_log(
     mut replay: Replay,
     directory: &Path,
     options: DiskOptions,
-    cluster_name: Option<&str>,
+    ours: Option<&Place>,
+    mut growth: Option<Growth>,
     mut progress: Option<&mut Progress>,
 ) -> Result<Written, String> {
     let in_file = |replay: &Replay, cause| format!("{}: {cause}", replay.file().display());
     let (mut seed, mut place) = (Seed::create(directory, options)?, None);
-    if let Some(mut manifest) = replay.summary().holdings.snapshot.clone() {
+    let mut snapshot = replay.summary().holdings.snapshot.clone();
+    if let Some(manifest) = &mut snapshot {
         place = manifest.start.timestamps.cluster().map(|it| it.place.clone());
-        if let Some(name) = cluster_name {
-            manifest.start.timestamps.rename_cluster(name);
+        if let Some(ours) = ours {
+            manifest.start.timestamps.set_place(ours);
         }
-        seed.begin_snapshot(&manifest).map_err(|cause| in_file(&replay, cause))?;
+        if let Some(growth) = &growth {
+            growth.add_partitions(&mut manifest.start);
+        }
+        seed.begin_snapshot(manifest).map_err(|cause| in_file(&replay, cause))?;
     }
     while let Some(item) = replay.next_item()? {
         if let Some(progress) = &mut progress {
@@ -179,14 +230,43 @@ pub(super) fn write_log(
         match item {
             Item::Entries(mut entries) => {
                 place = place.or_else(|| entries.iter().find_map(joined_place));
-                if let Some(name) = cluster_name {
-                    entries.iter_mut().for_each(|it| rename_cluster(it, name));
+                if let Some(growth) = &mut growth {
+                    entries = growth.pass(entries);
+                }
+                if let Some(ours) = ours {
+                    entries.iter_mut().for_each(|entry| set_place(entry, ours));
                 }
                 seed.append(entries).map_err(|cause| in_file(&replay, cause))?;
             }
             Item::Piece(partition, bytes) => seed.append_piece(partition, &bytes)?,
         }
     }
-    seed.finish(replay.summary().holdings.snapshot.is_some())?;
+    if let Some(growth) = growth {
+        if let Some(manifest) = &mut snapshot {
+            manifest.start.complete_at = growth.complete_at();
+        }
+        seed.append(growth.finish(ours).map_err(|cause| in_file(&replay, cause))?)?;
+    }
+    seed.finish(snapshot.as_ref())?;
+    Ok(Written { summary: replay.summary().clone(), place })
+}
+
+/// A shard that a cluster gains needs the backup only for the epoch in which it begins.
+fn write_added_shard(
+    mut replay: Replay,
+    directory: &Path,
+    options: DiskOptions,
+    ours: &Place,
+    mut growth: Growth,
+) -> Result<Written, String> {
+    while let Some(item) = replay.next_item()? {
+        if let Item::Entries(entries) = item {
+            growth.pass(entries);
+        }
+    }
+    let (mut seed, place) = (Seed::create(directory, options)?, growth.former_place().cloned());
+    let entries = growth.log_of_added_shard(ours);
+    seed.append(entries.map_err(|cause| format!("{}: {cause}", replay.file().display()))?)?;
+    seed.finish(None)?;
     Ok(Written { summary: replay.summary().clone(), place })
 }

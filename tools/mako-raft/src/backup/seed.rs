@@ -71,8 +71,8 @@ impl Seed {
         self.begin_at(start.clone())?;
         let new = Manifest { lineage: self.lineage.id, start, parts: old.parts.clone() };
         let (partitions, expected_bytes) = (new.partitions(), new.bytes());
-        let (expected_id, Manifest { lineage, start, .. }) = (Some(new.id()), new);
-        let draft = Draft { lineage, start, partitions, expected_bytes, expected_id };
+        let Manifest { lineage, start, .. } = new;
+        let draft = Draft { lineage, start, partitions, expected_bytes, expected_id: None };
         self.run(StoreTask::Create(JOB, Box::new(draft)))
     }
 
@@ -101,9 +101,15 @@ impl Seed {
         self.write(Write { entries, ..Write::default() })
     }
 
-    pub fn finish(mut self, has_snapshot: bool) -> Result<(), String> {
-        if has_snapshot {
-            self.run(StoreTask::Commit(JOB))?;
+    /// `snapshot` is that of [`Self::begin_snapshot`], whose `complete_at` may have moved since.
+    pub fn finish(mut self, snapshot: Option<&Manifest>) -> Result<(), String> {
+        if let Some(expected) = snapshot {
+            self.run(StoreTask::CompleteAt(JOB, expected.start.complete_at))?;
+            match self.store.run(StoreTask::Commit(JOB)) {
+                Some(SnapshotEvent::Stored(_, stored)) if stored.parts == expected.parts => {}
+                Some(SnapshotEvent::Failed(_, cause)) => return Err(cause),
+                _ => return Err("the snapshot does not match its manifest".to_owned()),
+            }
         }
         self.term += 1;
         self.write(Write::default())?;

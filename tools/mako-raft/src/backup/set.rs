@@ -148,6 +148,14 @@ impl<'a> BackupSet<'a> {
         Ok(format!("{text}The backup of the cluster at epoch {} is complete.\n", self.epoch))
     }
 
+    /// The number of its parts.
+    pub fn shards(&self) -> Result<usize, String> {
+        match self.read_manifest()? {
+            Some(manifest) => Ok(manifest.shards()),
+            None => Ok(self.read_part(0)?.manifest.shards()),
+        }
+    }
+
     /// The part of `shard`, once it is known to belong to a complete set. With a manifest, the other
     /// parts need not be here.
     pub fn verified_part(&self, shard: usize) -> Result<PathBuf, String> {

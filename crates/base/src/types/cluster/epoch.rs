@@ -100,6 +100,9 @@ pub struct Participant {
 }
 
 impl Participant {
+    /// A shard that `mako-raft restore --grow` has added, and that has not been in any epoch.
+    pub const ADDED: Self = Self { lineage: 0, seal: 0 };
+
     /// A shard of this lineage that has sealed `epoch`.
     pub fn new(lineage: u64, epoch: u64, seal: Seal) -> Self {
         let numbers = [epoch, seal.watermark, seal.highest, seal.released];
@@ -121,6 +124,11 @@ pub struct Opening {
 }
 
 impl Opening {
+    /// The number of shards for which the data was written, if a restore has just added others.
+    pub fn grown_from(&self) -> Option<usize> {
+        self.shards.iter().position(|shard| *shard == Participant::ADDED)
+    }
+
     /// Identifies the opening, because the numbers of epochs repeat after a restore.
     pub fn checksum(&self) -> u64 {
         let mut bytes = Vec::new();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::ids::PartitionId;
-use crate::types::cluster::{ClusterEntry, ClusterEpoch, Opening, Seal};
+use crate::types::cluster::{ClusterEntry, ClusterEpoch, Opening, Place, Seal};
 use crate::types::reader::Malformed;
 
 /// The newest committed timestamp of each partition. It is empty until a host uses the watermark.
@@ -32,10 +32,17 @@ impl Timestamps {
         is_valid.then_some(()).ok_or("a log start with an impossible release")
     }
 
-    /// For a shard that is restored into a cluster of another name.
-    pub fn rename_cluster(&mut self, name: &str) {
+    /// For a shard that is restored into a cluster of another name or size.
+    pub fn set_place(&mut self, place: &Place) {
         if let Some(cluster) = &mut self.cluster {
-            name.clone_into(&mut cluster.place.name);
+            cluster.place = place.clone();
+        }
+    }
+
+    /// For a shard that is restored with a further partition. That begins at the watermark.
+    pub fn add_partition(&mut self, partition: PartitionId) {
+        if !self.is_empty() {
+            self.newest.insert(partition, self.watermark);
         }
     }
 

@@ -140,6 +140,13 @@ pub fn resolve(
         }
     };
     let mut resolved = files.with_members(Arc::new(table), me);
+    let [listed, actual] = [&files, &resolved].map(|it| it.topology.partitions.len());
+    if listed > actual {
+        resolved.warnings.push(format!(
+            "site.server has {listed} rows, but the shard keeps the {actual} partitions in {source}, \
+             so the others have no effect; to add partitions, use mako-raft restore --grow"
+        ));
+    }
     resolved.members_file = location.map(|location| location.file(&resolved));
     Ok(resolved)
 }

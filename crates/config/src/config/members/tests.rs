@@ -77,6 +77,27 @@ fn the_saved_table_wins_over_the_original_and_over_edited_files() {
 }
 
 #[test]
+fn a_named_shard_says_that_further_rows_have_no_effect() {
+    let longer = SHARD
+        .replace(
+            "process: {",
+            "    - [s103:7003, s203:7103, s303:7203]\nprocess: {s103: localhost, ",
+        )
+        .replace("s302: p2", "s302: p2, s203: p1, s303: p2");
+    for (text, warns) in [(SHARD, false), (&longer, true)] {
+        let files = Files::with(&format!("{text}raft: {{shard_name: orders}}\n"));
+        let state = files.path("state");
+        let files = files.variable("STATE_DIRECTORY", &state);
+        let loaded = files.load(&[]).unwrap();
+        let path = loaded.members_file.unwrap();
+        save_named(&path, &changed(), loaded.settings.shard_name.as_ref()).unwrap();
+        let loaded = files.load(&[]).unwrap();
+        assert_eq!(loaded.topology.partitions.len(), 2);
+        assert_eq!(loaded.warnings.iter().any(|it| it.contains("restore --grow")), warns);
+    }
+}
+
+#[test]
 fn a_newer_file_wins_over_the_saved_table() {
     let older = change(&seed(), MemberChange::Add, "p3", "[::5]:7301");
     assert_eq!(table_of(&with_saved(&render(&changed()), &older).load(&[]).unwrap()), changed());

@@ -110,6 +110,8 @@ pub struct Cluster {
     accepts_channels: bool,
     /// The host's database has more than an initial load.
     has_transactions: bool,
+    /// The host finds its data even if the number of shards has changed.
+    can_grow: bool,
     reports: Reports,
     stage: Stage,
     /// The host or an operator has asked for a planned end of this leadership's epoch.
@@ -127,6 +129,7 @@ impl Cluster {
             incarnation: run.tag(),
             accepts_channels: false,
             has_transactions: false,
+            can_grow: false,
             reports: Reports::new(place.shard, place.shards),
             place,
             stage: Stage::Outside,
@@ -145,7 +148,20 @@ impl Cluster {
         self.has_transactions
     }
 
+    /// The former number of shards, if `epoch` has more and the host cannot accept that.
+    pub fn refuses_growth(&self, epoch: &ClusterEpoch) -> Option<usize> {
+        if self.can_grow {
+            None
+        } else {
+            epoch.opening.grown_from()
+        }
+    }
+
     // Events.
+
+    pub fn allow_growth(&mut self) {
+        self.can_grow = true;
+    }
 
     pub fn note_transactions(&mut self) {
         self.has_transactions = true;

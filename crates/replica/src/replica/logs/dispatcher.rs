@@ -491,8 +491,17 @@ impl Dispatcher {
         self.floor.published()
     }
 
+    /// The floor as it would be without a save, or 0 if the database lacks logs.
+    pub fn applied_timestamp(&self) -> u64 {
+        if self.streams.is_complete() {
+            self.floor.applied()
+        } else {
+            0
+        }
+    }
+
     /// Follows the progress of the apply workers. The host sees it only if `may_rise`.
-    pub fn update_floor(&mut self, may_rise: bool) {
+    pub fn update_floor(&mut self, may_rise: bool, is_saving: bool) {
         // Without a complete database, entries count as delivered although the host never gets them.
         if !self.streams.is_complete() {
             return;
@@ -503,7 +512,7 @@ impl Dispatcher {
             self.floor.caught_up(self.streams.timestamps().released());
         }
         if may_rise {
-            self.floor.publish();
+            self.floor.publish(is_saving);
         }
     }
 

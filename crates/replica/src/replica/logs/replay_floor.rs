@@ -17,6 +17,8 @@ pub struct ReplayFloor {
     /// The timestamp of the latest step.
     noted: u64,
     reached: u64,
+    /// What the host may read at. Unlike the floor, it also rises during a save.
+    applied: u64,
     published: u64,
 }
 
@@ -42,9 +44,16 @@ impl ReplayFloor {
         self.reached = self.reached.max(released);
     }
 
-    /// Lets the host see what has been reached.
-    pub fn publish(&mut self) {
-        self.published = self.reached;
+    /// Lets the host see what has been reached. A save keeps the floor itself fixed.
+    pub fn publish(&mut self, is_saving: bool) {
+        self.applied = self.reached;
+        if !is_saving {
+            self.published = self.reached;
+        }
+    }
+
+    pub fn applied(&self) -> u64 {
+        self.applied
     }
 
     pub fn published(&self) -> u64 {
@@ -64,13 +73,15 @@ mod tests {
         }
         let floors = [1, 2, 5, 6].map(|index| {
             floor.delivered(LogIndex(index));
-            floor.publish();
+            floor.publish(false);
             floor.published()
         });
         assert_eq!(floors, [0, 5, 5, 9]);
         floor.caught_up(12);
         assert_eq!(floor.published(), 9);
-        floor.publish();
+        floor.publish(true);
+        assert_eq!((floor.published(), floor.applied()), (9, 12));
+        floor.publish(false);
         assert_eq!(floor.published(), 12);
     }
 }

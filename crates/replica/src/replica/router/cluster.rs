@@ -68,6 +68,13 @@ impl Replica {
         }
     }
 
+    /// The host finds its data even if a restore has added shards.
+    pub fn allow_cluster_growth(&mut self) {
+        if let Some(cluster) = &mut self.cluster {
+            cluster.allow_growth();
+        }
+    }
+
     /// Asks for a planned end of `epoch`, if this host executes it. For epoch 0, that means that the
     /// initial load is complete. Returns whether the request was taken.
     pub fn end_cluster_epoch(&mut self, epoch: u64) -> bool {
@@ -153,7 +160,9 @@ impl Replica {
     pub(super) fn is_misplaced(&self) -> bool {
         let cluster = self.cluster.as_deref();
         match self.cluster_epoch() {
-            Some(epoch) => cluster.map(Cluster::place) != Some(&epoch.place),
+            Some(epoch) => cluster.is_none_or(|cluster| {
+                *cluster.place() != epoch.place || cluster.refuses_growth(epoch).is_some()
+            }),
             None => cluster.is_some_and(Cluster::has_transactions),
         }
     }
@@ -214,6 +223,14 @@ impl Replica {
             Some(place) => format!("its cluster file makes it {place}"),
             None => "raft.cluster is not set".to_owned(),
         };
+        let cause = match epoch.and_then(|epoch| self.cluster.as_deref()?.refuses_growth(epoch)) {
+            Some(former) if configured == Some(place) => format!(
+                "a restore has raised the number of shards from {former} to {}, and its host has \
+                 not declared that it can grow; start the old shards again with their directories",
+                place.shards
+            ),
+            _ => format!("its data belongs to {owner}, but {setting}; restart it {remedy}"),
+        };
         Some(ClusterStatus {
             place: place.clone(),
             state: ClusterState::Halted,
@@ -222,10 +239,7 @@ impl Replica {
             waits_for: Some(place.shard),
             failing_calls: None,
             interruption: None,
-            problem: Some(format!(
-                "This replica cannot lead, because its data belongs to {owner}, but {setting}; \
-                 restart it {remedy}"
-            )),
+            problem: Some(format!("This replica cannot lead, because {cause}")),
         })
     }
 

@@ -121,6 +121,16 @@ impl Replica {
         self.dispatcher.replay_floor()
     }
 
+    /// The same for readers, whom a save does not concern. It is 0 while the database is missing or
+    /// diverged.
+    pub fn applied_timestamp(&self) -> u64 {
+        if self.host.database().is_diverged() {
+            0
+        } else {
+            self.dispatcher.applied_timestamp()
+        }
+    }
+
     /// Called at the end of a turn. The floor stays fixed during a save, because the logs after the
     /// snapshot's position are replayed on whatever the host has saved.
     pub(super) fn update_replay_floor(&mut self) {
@@ -128,8 +138,8 @@ impl Replica {
             return;
         }
         let is_saving = self.dispatcher.held().has_save() || self.policy().saver.has_begun();
-        let may_rise = self.host.uses_watermark() && !is_saving && !self.host.holds_replay_floor();
-        self.dispatcher.update_floor(may_rise);
+        let may_rise = self.host.uses_watermark() && !self.host.holds_replay_floor();
+        self.dispatcher.update_floor(may_rise, is_saving);
     }
 
     /// A shutdown waits for the stop callback, so no partition may be throttled any more.

@@ -72,7 +72,7 @@ pub(super) fn finish(world: &mut World) -> Checked {
     world.expect(formats::ARE_AGREED, |it| formats::are_agreed(it))?;
     world.expect(floor::CATCHES_UP, |world| {
         let lags = |it: &Process| {
-            world.shard_of(it).audit.kept_between(it.applier.floor.published(), u64::MAX).count()
+            world.shard_of(it).audit.kept_between(it.applier.floor.replay_floor(), u64::MAX).count()
                 > 0
         };
         !world.all_running().any(lags)
