@@ -5,7 +5,9 @@
 // Whichever replica leads moves money between the accounts of a branch, as fast as it can. An
 // account exists only while its balance is not zero, and has an overdraft limit. Each worker
 // numbers its transactions, and reports every REPORT_EVERY of them (default 100,000) once they are
-// durable. In a cluster, the accounts of each branch are spread over the shards.
+// durable. In a cluster, each shard has its own accounts of every branch. Every replica audits its
+// shard's total with a view.
+#include <mako_raft/view.h>
 #include <mako_raft/worker.h>
 
 #include <chrono>
@@ -13,11 +15,13 @@
 #include <cstdio>
 #include <cstdlib>
 #include <deque>
+#include <future>
 #include <memory>
 #include <optional>
 #include <random>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -31,9 +35,11 @@ using mako_raft::Table;
 using mako_raft::Txn;
 
 constexpr unsigned kBranches = 1000;
+// In each shard.
 constexpr unsigned kAccountsPerBranch = 8;
 constexpr int64_t kOverdraftLimit = 20;
 constexpr std::chrono::seconds kRequestTimeout(5);
+constexpr std::chrono::seconds kAuditInterval(1);
 
 struct Bank {
   mako_raft::Database& database;
@@ -56,9 +62,10 @@ struct Account {
   std::string key;
 };
 
-Account find_account(const Bank& bank, unsigned branch, unsigned number) {
-  return {*bank.accounts[number % bank.accounts.size()],
-          prefix_of(branch) + std::to_string(number)};
+// A further shard adds accounts and moves none, so the bank can grow.
+Account choose_account(const Bank& bank, unsigned branch, std::mt19937& random) {
+  return {*bank.accounts[random() % bank.accounts.size()],
+          prefix_of(branch) + std::to_string(random() % kAccountsPerBranch)};
 }
 
 // The refusal of a request. Nothing is written.
@@ -134,8 +141,8 @@ class Replies {
 void transfer(const Bank& bank, unsigned id, mako_raft::Worker& worker, Replies& replies) {
   static thread_local std::mt19937 random(std::random_device{}());
   const unsigned branch = random() % kBranches;
-  const Account payer = find_account(bank, branch, random() % kAccountsPerBranch);
-  const Account payee = find_account(bank, branch, random() % kAccountsPerBranch);
+  const Account payer = choose_account(bank, branch, random);
+  const Account payee = choose_account(bank, branch, random);
   const std::string memo(random() % 200, '.');
   int64_t number = 0;
   int64_t total = 0;
@@ -185,6 +192,29 @@ void work(const Bank& bank, unsigned id) {
   replies.send_final_ones(mako_raft::kNoDeadline);
 }
 
+// The transfers go on meanwhile. In a cluster, the other shards have the rest of the money.
+void audit(const Bank& bank) {
+  try {
+    const mako_raft::View view(bank.database);
+    int64_t accounts = 0;
+    int64_t total = 0;
+    view.scan(*bank.accounts[mako_raft::Database::shard()], "", "",
+              [&](std::string_view, std::string_view value) {
+                ++accounts;
+                total += std::stoll(std::string(value));
+                return true;
+              });
+    std::printf("audit: %" PRId64 " accounts add up to %" PRId64 "\n", accounts, total);
+    if (total != 0 && bank.accounts.size() == 1) std::abort();
+  } catch (const mako_raft::ViewUnavailable& error) {
+    std::printf("no audit: %s\n", error.what());
+  }
+}
+
+void audit_until(const Bank& bank, std::future<void> end) {
+  while (end.wait_for(kAuditInterval) == std::future_status::timeout) audit(bank);
+}
+
 void run(const std::vector<std::string>& arguments) {
   BenchmarkConfig& settings = BenchmarkConfig::getInstance();
   settings.setPaxosProcName(arguments[0]);
@@ -193,7 +223,9 @@ void run(const std::vector<std::string>& arguments) {
   settings.setNshards(settings.getConfig()->nshards);
   settings.setNthreads(std::stoul(arguments[3]));
 
-  const std::shared_ptr<mako_raft::Database> database = mako_raft::Database::open();
+  mako_raft::DatabaseOptions options;
+  options.can_grow = true;
+  const std::shared_ptr<mako_raft::Database> database = mako_raft::Database::open(options);
   std::vector<Table*> accounts;
   accounts.reserve(mako_raft::Database::shards());
   for (unsigned shard = 0; shard < mako_raft::Database::shards(); ++shard) {
@@ -205,10 +237,14 @@ void run(const std::vector<std::string>& arguments) {
   std::vector<std::thread> workers;
   workers.reserve(database->workers());
   for (unsigned id = 0; id < database->workers(); ++id) workers.emplace_back(work, bank, id);
+  std::promise<void> end_of_audits;
+  std::thread auditor(audit_until, bank, end_of_audits.get_future());
 
   mako_raft::Database::wait_for_exit();
+  end_of_audits.set_value();
   const std::optional<std::string> failure = database->shut_down();
   for (std::thread& worker : workers) worker.join();
+  auditor.join();
   if (failure) throw std::runtime_error(*failure);
 }
 

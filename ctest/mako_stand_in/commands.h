@@ -3,6 +3,7 @@
 #ifndef MAKO_RAFT_STAND_IN_COMMANDS_H
 #define MAKO_RAFT_STAND_IN_COMMANDS_H
 
+#include <mako_raft/view.h>
 #include <mako_raft/worker.h>
 
 #include <chrono>
@@ -60,6 +61,8 @@ class Commands {
     const auto number = [&](size_t index) { return std::stoul(words.at(index)); };
     if (verb == "rows") return std::to_string(stand_in::stored_rows(table));
     if (verb == "get") return get(table, words.at(2));
+    if (verb == "view") return view(table, words.at(2), mako_raft::Freshness::kLinearizable);
+    if (verb == "stale") return view(table, words.at(2), mako_raft::Freshness::kStale);
     if (verb == "put") return put_everywhere(words);
     if (verb == "fill") return fill(table, number(2), number(3));
     if (verb == "clear") return clear(table);
@@ -84,6 +87,11 @@ class Commands {
     std::string value;
     execute([&](Txn& txn) { value = txn.get(table, key).value_or("absent"); });
     return value;
+  }
+
+  std::string view(Table& table, const std::string& key, mako_raft::Freshness freshness) {
+    const std::chrono::milliseconds timeout(deadline_ == mako_raft::kNoDeadline ? 30'000 : 200);
+    return mako_raft::View(database_, freshness, timeout).get(table, key).value_or("absent");
   }
 
   // put TABLE... KEY VALUE
@@ -151,6 +159,7 @@ class Commands {
   std::string scan(Table& table, size_t removed, size_t limit) {
     struct Rollback {};
     std::vector<Txn::Row> rows;
+    std::vector<Txn::Row> last;
     KeyCollector all;
     try {
       execute([&](Txn& txn) {
@@ -158,11 +167,14 @@ class Commands {
         rows = txn.scan(table, "key", "kez", limit);
         all.keys.clear();
         table.scan(nullptr, "key", nullptr, all, nullptr);
+        last = txn.reverse_scan(table, "key", "kez", limit);
         throw Rollback();
       });
     } catch (const Rollback&) {
       for (size_t i = 0; i < all.keys.size(); ++i) CHECK(all.keys[i] == key_of(i));
+      CHECK(last.size() == rows.size());
       for (size_t i = 0; i < rows.size(); ++i) {
+        CHECK(last[i].key == key_of(all.keys.size() - 1 - i));
         CHECK(rows[i].key == key_of(removed + i) && rows[i].value.rfind(rows[i].key, 0) == 0);
       }
     }

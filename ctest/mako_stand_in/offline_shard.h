@@ -11,6 +11,7 @@
 #include <fstream>
 #include <iterator>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -65,9 +66,16 @@ class OfflineShard : public mbta_wrapper {
     }
   }
 
+  // `versions` replaces `retired`, for a test that has a Host.
+  void retire_to(RetiredVersions& versions) { executor_.emplace(1, 0, &versions); }
+
   void replay(const std::string& transactions, uint64_t newest) {
     for_each_write(batch_of(transactions), newest,
-                   [this](int number, const RowView& row) { tables.put_if_newer(number, row); });
+                   [this](int number, const RowView& row) { put_if_newer(number, row); });
+  }
+
+  void put_if_newer(int number, const RowView& row) {
+    tables.with_row(number, row.key, [&](const LockedRow& old) { tables.put_if_newer(old, row); });
   }
 
   // Runs `function` in a worker's transaction, with the timestamp 10 * `counter`. Returns whether
@@ -75,8 +83,8 @@ class OfflineShard : public mbta_wrapper {
   template <class Function>
   bool run(int64_t counter, const Function& function) {
     sync_util::sync_logger::local_replica_id = counter;
-    executor_.attach();
-    executor_.reset();
+    executor_->attach();
+    executor_->reset();
     str_arena arena;
     new_txn(0, arena, nullptr);
     function();
@@ -96,7 +104,8 @@ class OfflineShard : public mbta_wrapper {
   // What a partition's timer does.
   void free_versions_up_to(uint64_t watermark) {
     Rcu::advance();
-    retired.free_up_to(watermark);
+    Pin none;
+    retired.free_up_to(watermark, none);
   }
 
   abstract_ordered_index& table(int number = 1) { return local_tables_.at(number); }
@@ -128,7 +137,7 @@ class OfflineShard : public mbta_wrapper {
 
  private:
   std::deque<LocalTable> local_tables_;
-  Executor executor_{1, 0, &retired};
+  std::optional<Executor> executor_{std::in_place, 1, 0, &retired};
 };
 
 }  // namespace stand_in

@@ -105,7 +105,7 @@ void changes_of_leader_leave_no_versions_behind() {
     CHECK(database.row("hot").timestamp() == uint64_t{10} * (counter + 850));
     // As a follower, it forgets the rest. Only the two rows remain.
     for (const char* key : {"hot", "cold"}) {
-      database.tables.put_if_newer(1, {key, value, 10 * (counter + uint64_t{999})});
+      database.put_if_newer(1, {key, value, 10 * (counter + uint64_t{999})});
       CHECK(database.row(key).is_first());
     }
     for (int epoch = 0; epoch < 4; ++epoch) database.free_versions_up_to(10 * (counter + 999));

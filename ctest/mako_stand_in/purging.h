@@ -19,10 +19,10 @@ using stand_in::encode;
 using stand_in::kDeletion;
 
 struct Shard : stand_in::OfflineShard {
-  Shard() : purger(tables, 1, [this] { return floor; }) {}
+  Shard() : purger(tables, views, 1, [this] { return floor; }) {}
 
   void replay_deletion(const std::string& key, uint64_t timestamp, int number = 1) {
-    tables.put_if_newer(number, {key, kTombstone, timestamp});
+    put_if_newer(number, {key, kTombstone, timestamp});
     purger.note_deletion(0, number, key, timestamp);
   }
 
@@ -44,6 +44,7 @@ struct Shard : stand_in::OfflineShard {
   }
 
   uint64_t floor = 0;
+  Views views{0};
   Purger purger;
 };
 
@@ -174,7 +175,7 @@ inline std::atomic<uint64_t> library_floor{0};
 inline void a_row_is_purged_after_its_revival_is_undone() {
   stand_in::OfflineShard shard;
   Schema schema(0);
-  Host host(shard, schema, {std::chrono::milliseconds(1), 1'000'000});
+  Host host(shard, schema, {std::chrono::milliseconds(1), 1'000'000, 0});
   const auto apply = [&](std::string log, uint64_t timestamp) {
     host.apply({log.data(), log.size(), 0, 0, /*is_own=*/false, timestamp, MAKO_RAFT_NO_CUT});
   };

@@ -4,6 +4,7 @@
 
 #include <mako_raft/worker.h>
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -102,6 +103,46 @@ inline void a_write_to_what_was_read_aborts_the_reader(Database& database, Worke
   CHECK(aborts(absent_key, {put("e")}) && aborts(absent_key, {put("e"), remove("e")}));
   CHECK(!aborts(absent_key, {put("d"), put("ee")}));
   CHECK(aborts([&](Txn& txn) { txn.get(table, "d"); }, {remove("d")}));
+}
+
+inline void a_reverse_scan_mirrors_a_scan(Database& database, Worker& worker, Table& table,
+                                          Table& other) {
+  const std::string longest(Txn::kMaxKeyBytes, '\xff');
+  const std::vector<std::string> keys = {{'\0'}, "a", "b", {'b', '\0'}, "b\xff", "c", "d", longest};
+  CHECK(worker.execute([&](Txn& txn) {
+    for (const std::string& key : keys) txn.put(table, key, "0");
+  }));
+  std::vector<std::string> bounds = keys;
+  bounds.insert(bounds.end(), {"", "bb", longest + '\0'});
+  CHECK(worker.execute([&](Txn& txn) {
+    txn.put(other, "c", "1");
+    for (const char* key : {"bb", "c", "e"}) txn.put(table, key, "1");
+    txn.remove(table, "d");
+    for (const std::string& from : bounds) {
+      for (const std::string& before : bounds) {
+        const std::vector<Txn::Row> all = txn.scan(table, from, before, SIZE_MAX);
+        for (const size_t limit : {size_t{0}, size_t{2}, SIZE_MAX}) {
+          const std::vector<Txn::Row> rows = txn.reverse_scan(table, from, before, limit);
+          CHECK(rows.size() == std::min(limit, all.size()));
+          CHECK(std::equal(rows.begin(), rows.end(), all.rbegin(), [](auto& one, auto& its) {
+            return one.key == its.key && one.value == its.value;
+          }));
+        }
+      }
+    }
+  }));
+
+  const auto is_aborted_by = [&](const char* key, size_t limit) {
+    fill(worker, table, "bdfh");
+    int attempts = 0;
+    CHECK(worker.execute([&](Txn& txn) {
+      txn.reverse_scan(table, "c", "h", limit);
+      if (++attempts == 1) execute_elsewhere(database, [&](Txn& it) { it.put(table, key, "1"); });
+    }));
+    return attempts > 1;
+  };
+  CHECK(is_aborted_by("c", 9) && is_aborted_by("g", 1) && is_aborted_by("f", 1));
+  CHECK(!is_aborted_by("b", 9) && !is_aborted_by("h", 9) && !is_aborted_by("e", 1));
 }
 
 inline void a_scan_passes_thousands_of_deleted_rows(Database& database, Worker& worker,

@@ -23,6 +23,7 @@
 #include "other_worker.h"
 #include "scans.h"
 #include "service.h"
+#include "views.h"
 
 namespace {
 
@@ -239,6 +240,12 @@ void run_tests(Database& database, const std::string& process) {
   scans::a_scan_skips_an_uncommitted_insert(database, worker, unused_table());
   scans::a_locked_row_is_a_conflict(database, worker, unused_table());
   scans::concurrent_scans_are_serializable(database, worker, unused_table());
+  scans::a_reverse_scan_mirrors_a_scan(database, worker, unused_table(), unused_table());
+  views::a_view_keeps_to_its_bounds_and_its_limit(database, worker, unused_table());
+  views::a_view_has_only_durable_transactions(database, worker, unused_table());
+  views::a_view_waits_for_a_locked_row(database, worker, unused_table());
+  views::a_forgotten_view_ends_and_frees_its_rows(database, worker, unused_table());
+  views::short_lived_readers_leave_nothing_behind(database, table);
   service::a_callback_waits_for_durability(database, worker, unused_table());
   service::a_callback_can_use_the_database(database, worker, unused_table());
   service::a_pipeline_stays_in_one_leadership(database, worker);
@@ -250,7 +257,10 @@ void run_tests(Database& database, const std::string& process) {
   const Receipt read =
       worker.execute([&](Txn& txn) { CHECK(txn.get(table, "c") == "last"); }).value();
   CHECK(final_outcome(database, read) == Outcome::kDurable);
+  const mako_raft::View last(database);
   service::a_watcher_sees_each_change(database, worker, unused_table());
+  CHECK(throws<mako_raft::ViewUnavailable>([&] { last.get(table, "c"); }, "has shut down"));
+  CHECK(throws<mako_raft::ViewUnavailable>([&] { mako_raft::View{database}; }, "has shut down"));
   CHECK(database.outcome(read) == Outcome::kDurable);
   CHECK(!database.wait_until_executing() && !worker.execute([](Txn&) {}) && !database.leader());
 }
@@ -286,6 +296,7 @@ int main(int argc, char** argv) {
   settings.setNthreads(2);
   mako_raft::DatabaseOptions options;
   options.max_pending_bytes = kMaxPendingBytes;
+  options.max_view_bytes = views::kMaxBytes;
   if (std::getenv("WORKER_WITHOUT_TIMERS") != nullptr) {
     options.flush_interval = std::chrono::hours(1);
     early_flushes::run_all(*Database::open(options));

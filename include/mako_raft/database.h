@@ -57,6 +57,11 @@ struct DatabaseOptions {
   // No transaction begins while this many bytes of logs are not durable yet, for example because
   // one worker's function blocks. They take about three times as much memory.
   size_t max_pending_bytes = size_t{128} << 20U;
+  // The application finds its rows even after `mako-raft restore --grow` has added shards, because
+  // no key's shard follows from their number. Otherwise it does not lead such a cluster.
+  bool can_grow = false;
+  // The oldest View is ended when the open ones keep more than this many bytes of old rows.
+  size_t max_view_bytes = size_t{256} << 20U;
 };
 
 // A process has one. Methods throw std::runtime_error if they fail.
@@ -96,7 +101,9 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   // Joins the shard. It returns at once, whether or not this replica is going to lead.
   void start() {
     if (host_) throw std::runtime_error("the database has been started already");
-    host_ = create_host(schema_, {options_.flush_interval, options_.max_pending_bytes});
+    host_ = create_host(
+        schema_, {options_.flush_interval, options_.max_pending_bytes, options_.max_view_bytes});
+    if (options_.can_grow) host_->epoch().cluster().allow_growth();
     // The library keeps the database alive for as long as it may call the host.
     const std::shared_ptr<detail::Host> host(shared_from_this(), host_.get());
     mako_raft_set_read_only_logs(true);  // unlike Mako's replay, ours does not write into a log
@@ -207,6 +214,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     BenchmarkConfig::getInstance().setRunning(false);
     host().outcomes().end_leadership(0, Outcome::kUnknown);
     host().gate().end();
+    host().views().end_all("the replica has shut down");
     host().stop_serving_shards();
     for (std::thread& timer : std::exchange(timers_, {})) timer.join();
     host().notifier().stop();
@@ -336,6 +344,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   }
 
  private:
+  friend class View;
   friend class Worker;
 
   // What a worker needs. Another thread can take it over when that worker has ended.

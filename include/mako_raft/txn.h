@@ -4,6 +4,8 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <set>
@@ -86,14 +88,21 @@ class Txn {
   // operation.
   std::vector<Row> scan(Table& table, const std::string& from, const std::string& before,
                         size_t limit) {
-    // So that a scan can continue after the longest key.
-    if (from.size() > kMaxKeyBytes + 1 || before.size() > kMaxKeyBytes + 1) {
-      throw std::invalid_argument("a bound of a scan can have at most 1,001 bytes");
-    }
-    count_operation(0, 0);
-    if (limit == 0 || (!before.empty() && before <= from)) return {};
-    Merge merge(writes_, table, from, before, limit);
+    if (!begin_scan(from, before, limit)) return {};
+    Merge merge(writes_from(table, from), writes_before(table, before), std::less<>(), limit);
     table.scan(handle_, from, &before, merge, nullptr);
+    return merge.finish();
+  }
+
+  // The same for the last `limit` rows of that range, from the highest key down.
+  std::vector<Row> reverse_scan(Table& table, const std::string& from, const std::string& before,
+                                size_t limit) {
+    if (!begin_scan(from, before, limit)) return {};
+    Merge merge(std::reverse_iterator(writes_before(table, before)),
+                std::reverse_iterator(writes_from(table, from)), std::greater<>(), limit);
+    const std::string first = before.empty() ? detail::highest_key() : detail::key_before(before);
+    const std::string end = detail::key_before(from);
+    table.rscan(handle_, first, &end, merge, nullptr);
     return merge.finish();
   }
 
@@ -122,16 +131,13 @@ class Txn {
     bool is_used = false;
   };
 
-  // Lays the transaction's own writes over the rows of a scan.
+  // Lays the transaction's own writes over the rows of a scan. Both come in the same order.
+  template <class Iterator, class Order>
   class Merge : public detail::LimitedScan {
    public:
-    Merge(const Writes& writes, Table& table, const std::string& from, const std::string& before,
-          size_t limit)
-        : next_(writes.lower_bound({&table, from})), end_(next_), limit_(limit) {
-      for (; end_ != writes.end() && end_->first.first == &table; ++end_) {
-        if (!before.empty() && end_->first.second >= before) break;
-        removals_ += end_->second ? 0 : 1;
-      }
+    Merge(Iterator first, Iterator end, Order precedes, size_t limit)
+        : next_(first), end_(end), precedes_(precedes), limit_(limit) {
+      for (; first != end; ++first) removals_ += first->second ? 0 : 1;
     }
 
     uint64_t rows_wanted() const override {
@@ -142,7 +148,7 @@ class Txn {
     bool invoke(const char* key_bytes, size_t key_size, const std::string& value) override {
       const std::string_view key(key_bytes, key_size);
       bool is_overwritten = false;
-      while (!is_full() && next_ != end_ && next_->first.second <= key) {
+      while (!is_full() && next_ != end_ && !precedes_(key, next_->first.second)) {
         is_overwritten = next_->first.second == key;
         take_own();
       }
@@ -164,8 +170,9 @@ class Txn {
       removals_ -= value ? 0 : 1;
     }
 
-    Writes::const_iterator next_;
-    Writes::const_iterator end_;
+    Iterator next_;
+    const Iterator end_;
+    const Order precedes_;
     const size_t limit_;
     // Those from `next_` on.
     uint64_t removals_ = 0;
@@ -176,6 +183,27 @@ class Txn {
 
   static std::string decode(const std::string& encoded) {
     return encoded.substr(0, encoded.size() - mako::EXTRA_BITS_FOR_VALUE);
+  }
+
+  // Returns false if there is nothing to read.
+  bool begin_scan(const std::string& from, const std::string& before, size_t limit) {
+    // So that a scan can continue after the longest key.
+    if (from.size() > kMaxKeyBytes + 1 || before.size() > kMaxKeyBytes + 1) {
+      throw std::invalid_argument("a bound of a scan can have at most 1,001 bytes");
+    }
+    count_operation(0, 0);
+    return limit != 0 && (before.empty() || from < before);
+  }
+
+  // These two enclose the writes in a range.
+
+  Writes::const_iterator writes_from(Table& table, const std::string& from) const {
+    return writes_.lower_bound({&table, from});
+  }
+
+  Writes::const_iterator writes_before(Table& table, const std::string& before) const {
+    if (writes_.empty()) return writes_.end();
+    return writes_from(table, before.empty() ? detail::highest_key() : before);
   }
 
   void count(const std::string& key, size_t value_bytes) {

@@ -30,6 +30,7 @@
 #include "shards/server.h"
 #include "snapshot.h"
 #include "tables.h"
+#include "views.h"
 
 namespace mako_raft::detail {
 
@@ -56,6 +57,7 @@ inline uint32_t snapshot_threads() {
 struct HostSettings {
   std::chrono::milliseconds flush_interval;
   size_t max_pending_bytes;
+  size_t max_view_bytes;
 };
 
 class Host : public FailoverHost {
@@ -64,7 +66,8 @@ class Host : public FailoverHost {
       : flush_interval_(settings.flush_interval),
         schema_(schema),
         tables_(database, snapshot_threads()),
-        purger_(tables_, mako_raft_partitions(), &replay_floor),
+        views_(settings.max_view_bytes),
+        purger_(tables_, views_, mako_raft_partitions(), &replay_floor),
         gate_(settings.max_pending_bytes) {
     for (uint32_t id = 0; id < mako_raft_partitions(); ++id) {
       partitions_.emplace_back(id, epoch_, gate_);
@@ -82,6 +85,16 @@ class Host : public FailoverHost {
   Outcomes& outcomes() { return outcomes_; }
   Notifier& notifier() { return notifier_; }
   std::deque<Partition>& partitions() { return partitions_; }
+  Tables& tables() { return tables_; }
+  Views& views() { return views_; }
+
+  // The database has every transaction up to this timestamp, and none of them is ever undone. It is
+  // 0 while the database is missing, loading or diverged.
+  uint64_t durable_timestamp() const {
+    const uint64_t applied = mako_raft_wait_until_applied(0, 0);
+    // A leader has its transactions before their logs return, which an outage can prevent.
+    return applied != 0 && outcomes_.leadership() != 0 ? std::max(applied, watermark()) : applied;
+  }
 
   // Call it after the library's shutdown.
   void stop_serving_shards() {
@@ -119,6 +132,23 @@ class Host : public FailoverHost {
     }
   }
 
+  // Returns after a flush interval even if there is more to do.
+  Purger::Progress collect_garbage(uint32_t id) {
+    Partition& partition = partitions_[id];
+    const Clock::time_point end = Clock::now() + flush_interval_;
+    Purger::Progress progress = Purger::Progress::kBusy;
+    do {
+      Rcu::advance();
+      progress = purger_.step(id, partition.retired_versions());
+    } while (progress == Purger::Progress::kBusy && Clock::now() < end);
+    NodePool::donate();
+    const uint64_t stable = std::max(watermark(), undo_floor_.load());
+    Pin pin = views_.pin(stable);
+    const bool keeps_more = partition.release(stable, pin);
+    views_.charge(pin, stable);
+    return keeps_more ? std::max(progress, Purger::Progress::kWaiting) : progress;
+  }
+
   // Flushes all partitions for a worker that has nothing to do after the transaction `timestamp`.
   // One such flush is under way at a time, so under load the batches fill for a round trip.
   void flush_early(uint64_t timestamp) {
@@ -140,6 +170,7 @@ class Host : public FailoverHost {
   }
 
   void apply(const CommittedLog& committed) override {
+    views_.announce(std::min(committed.timestamp, committed.cut));
     committed.is_own ? note_watermark(committed) : give_up_leadership();
     // The initial rows of dbtest have no timestamp, and nothing else is logged in epoch 0.
     if (committed.timestamp != 0) epoch_.cluster().note_transactions();
@@ -159,10 +190,6 @@ class Host : public FailoverHost {
     continue_after(std::max<uint64_t>(after, newest_stored_));
     flushed_early_ = 0;
     epoch_.begin();
-    try {
-    } catch (const CallError& error) {
-      fail(error.what());
-    }
     schema_.forget_uncommitted();
     may_mark_ = schema_.recorded().has_value();
     if (is_takeover) {
@@ -198,6 +225,8 @@ class Host : public FailoverHost {
       }
     }
     NodePool::donate();
+    // The logs of the surviving transactions may be delivered later, but their chains go now.
+    views_.announce(cut);
     keep_rows_so_far();
     // Only now, because an operator may adopt a database whose undo has failed.
     outcomes_.end_leadership(cut, Outcome::kDropped);
@@ -219,8 +248,10 @@ class Host : public FailoverHost {
     save_tables(tables_, saved, writer);
   }
 
-  void load(SnapshotReader& reader) {
+  template <class Reader>
+  void load(Reader& reader) {
     give_up_leadership();
+    views_.end_all("the replica has replaced its database with a snapshot");
     const ShardFlags loaded = read_snapshot_header(reader);
     stop_on_mismatch([&] { schema_.replace(loaded.names); });
     set_wide(loaded.is_wide);
@@ -312,14 +343,21 @@ class Host : public FailoverHost {
     const uint64_t newest =
         committed.timestamp != 0 ? committed.timestamp : last_timestamp_bits(batch);
     if (committed.timestamp == 0) note_stored(newest);
+    Views::Replay views(views_);
     const RcuScope one_for_all_rows;
     for_each_write(batch, newest, [&](int id, const RowView& row) {
       if (row.timestamp > committed.cut) return;
       require_own_table(id);
-      if (!committed.is_own) tables_.put_if_newer(id - id_offset_, row);
+      if (!committed.is_own) {
+        tables_.with_row(id - id_offset_, row.key, [&](const LockedRow& old) {
+          views.note_write(old, row);
+          tables_.put_if_newer(old, row);
+        });
+      }
       if (row.value != kTombstone) return;
       purger_.note_deletion(committed.partition, id - id_offset_, row.key, row.timestamp);
     });
+    views.finish();
   }
 
   void require_own_table(int id) {
@@ -337,20 +375,6 @@ class Host : public FailoverHost {
     if (const std::optional<uint64_t> deleted_at = tables_.find_deletion(table, key)) {
       purger_.note_deletion(0, table, key, *deleted_at);
     }
-  }
-
-  // Returns after a flush interval even if there is more to do.
-  Purger::Progress collect_garbage(uint32_t id) {
-    Partition& partition = partitions_[id];
-    const Clock::time_point end = Clock::now() + flush_interval_;
-    Purger::Progress progress = Purger::Progress::kBusy;
-    do {
-      Rcu::advance();
-      progress = purger_.step(id, partition.retired_versions());
-    } while (progress == Purger::Progress::kBusy && Clock::now() < end);
-    NodePool::donate();
-    const bool keeps_more = partition.release(std::max(watermark(), undo_floor_.load()));
-    return keeps_more ? std::max(progress, Purger::Progress::kWaiting) : progress;
   }
 
   // Another leader's log or a snapshot has come, so no undo will.
@@ -395,12 +419,16 @@ class Host : public FailoverHost {
 
   // For the timestamps of the initial rows and of an adopted database, which the library never
   // sees. Only partition 0 calls it.
-  void note_stored(uint64_t newest) { newest_stored_ = std::max(newest_stored_.load(), newest); }
+  void note_stored(uint64_t newest) {
+    newest_stored_ = std::max(newest_stored_.load(), newest);
+    views_.announce(newest);
+  }
 
   const std::chrono::milliseconds flush_interval_;
   const int id_offset_ = table_id_offset();
   Schema& schema_;
   Tables tables_;
+  Views views_;
   Purger purger_;
   Gate gate_;
   Epoch epoch_;

@@ -87,16 +87,16 @@ class alignas(64) Partition : public std::mutex {
     kept_.push_back(std::move(kept));
   }
 
-  // Frees what is kept for the transactions up to `stable`, below which no undo goes. Returns
-  // whether anything remains. Needs no lock.
-  bool release(uint64_t stable) {
+  // Frees what is kept for the transactions up to `stable`, below which no undo goes. A view
+  // pins no batches, which would stop the workers. Returns whether anything remains. Needs no lock.
+  bool release(uint64_t stable, Pin& pin) {
     std::unique_lock<std::mutex> lock(kept_mutex_);
     for (; !kept_.empty() && kept_.front().newest_timestamp <= stable; kept_.pop_front()) {
       gate_.remove_pending(kept_.front().bytes.size());
     }
     const bool has_batches = !kept_.empty();
     lock.unlock();
-    return retired_.free_up_to(stable) || has_batches;
+    return retired_.free_up_to(stable, pin) || has_batches;
   }
 
   // Needs no lock.

@@ -6,6 +6,7 @@
 #ifndef MAKO_RAFT_DATABASE_PURGER_H
 #define MAKO_RAFT_DATABASE_PURGER_H
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <deque>
@@ -20,6 +21,7 @@
 
 #include "retired_versions.h"
 #include "tables.h"
+#include "views.h"
 
 namespace mako_raft::detail {
 
@@ -34,8 +36,8 @@ class Purger {
     kBusy,
   };
 
-  Purger(Tables& tables, uint32_t partitions, std::function<uint64_t()> floor)
-      : tables_(tables), floor_(std::move(floor)), queues_(partitions) {}
+  Purger(Tables& tables, Views& views, uint32_t partitions, std::function<uint64_t()> floor)
+      : tables_(tables), views_(views), floor_(std::move(floor)), queues_(partitions) {}
 
   // For each marker. The first has the tables searched for the rows that were deleted before it.
   void note_marker(uint64_t timestamp) {
@@ -61,6 +63,7 @@ class Purger {
     for (Queue& queue : queues_) {
       const std::lock_guard<std::mutex> guard(queue.mutex);
       queue.rows.clear();
+      queue.pinned.clear();
     }
     return lock;
   }
@@ -76,17 +79,27 @@ class Purger {
     if (is_sweeping) sweep();
 
     Queue& queue = queues_[partition];
-    const std::vector<DeletedRow> due = take_due(queue, floor);
+    // After the floor was read, because a view that opens later is not older than that.
+    Pin pin = views_.pin();
+    std::vector<DeletedRow> due;
+    std::unique_lock<std::mutex> queue_lock(queue.mutex);
+    take_due(queue.rows, floor, due);
+    queue_lock.unlock();
+    take_due(queue.pinned, pin.timestamp, due);
     const RcuScope reading;
-    for (const DeletedRow& row : due) {
-      // A writer that has locked it may still abort.
-      if (!tables_.purge(row.table, row.key, floor, retired)) {
+    for (DeletedRow& row : due) {
+      if (row.timestamp > pin.timestamp) {
+        pin.added_bytes += tables_.with_row(row.table, row.key, &bytes_of);
+        queue.pinned.push_back(std::move(row));
+      } else if (!tables_.purge(row.table, row.key, std::min(floor, pin.timestamp), retired)) {
+        // A writer that has locked it may still abort.
         note_deletion(partition, row.table, row.key, row.timestamp);
       }
     }
+    views_.charge(pin, floor);
     if (is_sweeping || due.size() == kRowsAtOnce) return Progress::kBusy;
-    const std::lock_guard<std::mutex> guard(queue.mutex);
-    return queue.rows.empty() ? Progress::kIdle : Progress::kWaiting;
+    queue_lock.lock();
+    return queue.rows.empty() && queue.pinned.empty() ? Progress::kIdle : Progress::kWaiting;
   }
 
  private:
@@ -102,16 +115,21 @@ class Purger {
   struct Queue {
     std::mutex mutex;
     std::deque<DeletedRow> rows;
+    // Only views need these. They belong to the thread that purges.
+    std::deque<DeletedRow> pinned;
   };
 
-  static std::vector<DeletedRow> take_due(Queue& queue, uint64_t floor) {
-    std::vector<DeletedRow> due;
-    const std::lock_guard<std::mutex> guard(queue.mutex);
-    for (; !queue.rows.empty() && due.size() < kRowsAtOnce; queue.rows.pop_front()) {
-      if (queue.rows.front().timestamp > floor) break;
-      due.push_back(std::move(queue.rows.front()));
+  static void take_due(std::deque<DeletedRow>& rows, uint64_t floor, std::vector<DeletedRow>& due) {
+    for (; !rows.empty() && due.size() < kRowsAtOnce; rows.pop_front()) {
+      if (rows.front().timestamp > floor) break;
+      due.push_back(std::move(rows.front()));
     }
-    return due;
+  }
+
+  // An estimate for a deleted row, which keeps the buffer of its first value, and its entry here.
+  static size_t bytes_of(const LockedRow& row) {
+    constexpr size_t kOverheadBytes = 192;
+    return kOverheadBytes + 2 * row.key.size() + (row.stored ? row.stored->capacity() : 0);
   }
 
   // Queues the deleted rows among the next keys.
@@ -129,6 +147,7 @@ class Purger {
   }
 
   Tables& tables_;
+  Views& views_;
   const std::function<uint64_t()> floor_;
   std::vector<Queue> queues_;
   std::shared_mutex load_mutex_;

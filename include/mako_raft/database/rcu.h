@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <mako.hh>
 #include <mutex>
+#include <utility>
+#include <vector>
 
 namespace mako_raft::detail {
 
@@ -31,6 +33,23 @@ class Rcu {
     Rcu& rcu = instance();
     const std::lock_guard<std::mutex> guard(rcu.mutex_);
     return rcu.make_locked();
+  }
+
+  // For threads that come and go.
+
+  static threadinfo* borrow_thread() {
+    Rcu& rcu = instance();
+    const std::lock_guard<std::mutex> guard(rcu.mutex_);
+    if (rcu.spare_.empty()) return rcu.make_locked();
+    threadinfo* const thread = rcu.spare_.back();
+    rcu.spare_.pop_back();
+    return thread;
+  }
+
+  static void return_thread(threadinfo* thread) {
+    Rcu& rcu = instance();
+    const std::lock_guard<std::mutex> guard(rcu.mutex_);
+    rcu.spare_.push_back(thread);
   }
 
   static uint64_t epoch() { return instance().epoch_.load(); }
@@ -95,6 +114,7 @@ class Rcu {
 #endif
   std::mutex mutex_;
   threadinfo* newest_ = nullptr;
+  std::vector<threadinfo*> spare_;
   std::atomic<uint64_t> epoch_{0};
   std::atomic<bool> frees_{false};
   threadinfo* const pin_;
@@ -121,6 +141,18 @@ class RcuScope {
 
  private:
   bool is_outermost_;
+};
+
+// Lends Masstree's state to one of the application's threads, for RcuScopes that only read.
+class GuestThread {
+ public:
+  GuestThread() : own_(std::exchange(MakoTree::mythreadinfo.ti, Rcu::borrow_thread())) {}
+  GuestThread(const GuestThread&) = delete;
+  GuestThread& operator=(const GuestThread&) = delete;
+  ~GuestThread() { Rcu::return_thread(std::exchange(MakoTree::mythreadinfo.ti, own_)); }
+
+ private:
+  threadinfo* const own_;
 };
 
 }  // namespace mako_raft::detail

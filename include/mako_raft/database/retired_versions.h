@@ -3,6 +3,7 @@
 #define MAKO_RAFT_DATABASE_RETIRED_VERSIONS_H
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <cstring>
@@ -15,6 +16,14 @@
 #include "versions.h"
 
 namespace mako_raft::detail {
+
+// What the open views keep from being freed.
+struct Pin {
+  // That of the oldest view. It needs whatever was replaced or deleted above this.
+  uint64_t timestamp = UINT64_MAX;
+  // The memory that has been kept because of this object.
+  size_t added_bytes = 0;
+};
 
 // Any thread may call the methods.
 class RetiredVersions {
@@ -29,27 +38,40 @@ class RetiredVersions {
       std::memcpy(static_cast<void*>(link), &newest, sizeof newest);
     }
     if (newest.data != Version::own_buffer(row)) {
-      add(newest.data, uint64_t{newest.timestamp} * kTimestampStep);
+      add({newest.data, static_cast<size_t>(row.length())},
+          uint64_t{newest.timestamp} * kTimestampStep);
     }
   }
 
   // `replaced_at` is the timestamp of the transaction that an undo would have to reach.
-  void add(char* bytes, uint64_t replaced_at) {
+  void add(Version version, uint64_t replaced_at) {
     const std::lock_guard<std::mutex> guard(mutex_);
-    entries_.push_back({bytes, replaced_at, Rcu::epoch()});
+    entries_.push_back({version, replaced_at, Rcu::epoch()});
   }
 
-  // Frees what transactions up to `stable` have replaced. Returns whether any version remains.
-  bool free_up_to(uint64_t stable) {
+  // Frees what transactions up to `stable` have replaced, unless a view has pinned it. Returns
+  // whether any version remains.
+  bool free_up_to(uint64_t stable, Pin& pin) {
     const uint64_t oldest_in_use = Rcu::oldest_in_use();
     std::vector<char*> due;
     std::unique_lock<std::mutex> lock(mutex_);
     for (; !entries_.empty(); entries_.pop_front()) {
       const Entry& oldest = entries_.front();
       if (oldest.replaced_at > stable || oldest.epoch >= oldest_in_use) break;
-      due.push_back(oldest.bytes);
+      if (oldest.replaced_at <= pin.timestamp) {
+        due.push_back(oldest.version.bytes());
+      } else {
+        pinned_.push_back(oldest);
+        pin.added_bytes += oldest.version.size() + sizeof(Entry);
+      }
     }
-    const bool has_more = !entries_.empty();
+    // The caller also flushes a partition, so a large view is released over several calls.
+    for (const size_t limit = due.size() + kUnpinnedAtOnce;
+         due.size() < limit && !pinned_.empty() && pinned_.front().replaced_at <= pin.timestamp;
+         pinned_.pop_front()) {
+      due.push_back(pinned_.front().version.bytes());
+    }
+    const bool has_more = !entries_.empty() || !pinned_.empty();
     lock.unlock();
     for (char* const bytes : due) std::free(bytes);
     return has_more;
@@ -63,14 +85,18 @@ class RetiredVersions {
   }
 
  private:
+  static constexpr size_t kUnpinnedAtOnce = 8'192;
+
   struct Entry {
-    char* bytes;
+    Version version;
     uint64_t replaced_at;
     uint64_t epoch;
   };
 
   std::mutex mutex_;
   std::deque<Entry> entries_;
+  // Only views need these.
+  std::deque<Entry> pinned_;
 };
 
 }  // namespace mako_raft::detail

@@ -37,6 +37,15 @@ struct KeyRange {
   int table = kFirstTable;
   std::string from;
   std::optional<std::string> before;
+
+  // Removes `key`, and the keys that a scan visits before it.
+  void skip_through(std::string_view key, Direction direction) {
+    if (direction == Direction::kAscending) {
+      from = key_after(key);
+    } else {
+      before = key;
+    }
+  }
 };
 
 // Consecutive keys of a table, from Tables::take_keys.
@@ -64,8 +73,20 @@ class KeyList {
   std::vector<Row> rows_;
 };
 
+// The rows share this many locks.
+constexpr size_t kStripes = 1'024;
+
+// A row whose lock this thread holds.
+struct LockedRow {
+  size_t stripe;
+  int table;
+  std::string_view key;
+  // Null if it is absent.
+  StoredRow* stored;
+};
+
 // Rows are updated in place, and the locks here keep the readers and writers of a row apart.
-// Workers do not take them, so only take_keys, find_deletion and purge may run beside workers.
+// Workers do not take them, so whatever runs beside workers must use an Observation.
 class Tables {
  public:
   // `threads` save, load and hash the tables together.
@@ -76,8 +97,40 @@ class Tables {
 
   ThreadPool& pool() { return pool_; }
 
-  void put_if_newer(int table, const RowView& row) { put(table, row, /*always=*/false); }
-  void overwrite(int table, const RowView& row) { put(table, row, /*always=*/true); }
+  // Calls `use` with a LockedRow.
+  template <class Use>
+  auto with_row(int table, std::string_view key, const Use& use) -> decltype(use(LockedRow())) {
+    const Tree rows = tree(table);
+    const RcuScope reading;
+    const size_t stripe = stripe_of(table, key);
+    const std::lock_guard<std::mutex> guard(stripes_[stripe].mutex);
+    return use(LockedRow{stripe, table, key, rows.find(key)});
+  }
+
+  // The same for a key from take_keys. Beside workers, both calls need one RcuScope around them.
+  template <class Use>
+  auto with_row(const KeyList& keys, size_t position, const Use& use)
+      -> decltype(use(LockedRow())) {
+    constexpr size_t kPrefetchDistance = 8;
+    __builtin_prefetch(keys.rows_[std::min(position + kPrefetchDistance, keys.size() - 1)].stored);
+    const std::string_view key = keys[position];
+    LockedRow row = {stripe_of(keys.table_, key), keys.table_, key, keys.rows_[position].stored};
+    const std::lock_guard<std::mutex> guard(stripes_[row.stripe].mutex);
+    if (erasures_[keys.table_] != keys.erasures_) {
+      const RcuScope reading;
+      row.stored = tree(keys.table_).find(key);
+    }
+    return use(row);
+  }
+
+  // For replay, which keeps the newest write.
+  void put_if_newer(const LockedRow& old, const RowView& row) {
+    if (old.stored == nullptr || row.timestamp > Version(*old.stored).timestamp()) put(old, row);
+  }
+
+  void overwrite(int table, const RowView& row) {
+    with_row(table, row.key, [&](const LockedRow& old) { put(old, row); });
+  }
 
   // For a row that is absent, and that no other thread uses.
   void insert(int table, const RowView& row) {
@@ -94,27 +147,27 @@ class Tables {
 
   // Leaves no tombstone.
   void erase(int table, std::string_view key) {
-    with_row(table, key, [&](StoredRow* stored) {
-      if (stored == nullptr) return;
-      free_newest_version(*stored);
+    with_row(table, key, [&](const LockedRow& row) {
+      if (row.stored == nullptr) return;
+      free_newest_version(*row.stored);
       unlink(table, key);
     });
   }
 
   // Gives the row the state that it had at the timestamp `cut`.
   void rewind(int table, std::string_view key, uint64_t cut) {
-    with_row(table, key, [&](StoredRow* stored) {
-      if (stored == nullptr || rewind_versions(*stored, cut)) return;
-      free_newest_version(*stored);
+    with_row(table, key, [&](const LockedRow& row) {
+      if (row.stored == nullptr || rewind_versions(*row.stored, cut)) return;
+      free_newest_version(*row.stored);
       unlink(table, key);
     });
   }
 
   // The timestamp at which the row was deleted, or 0 if it is locked and may be deleted.
   std::optional<uint64_t> find_deletion(int table, std::string_view key) {
-    return with_row(table, key, [](StoredRow* stored) -> std::optional<uint64_t> {
-      if (stored == nullptr) return std::nullopt;
-      const Observation seen = Observation::of(*stored);
+    return with_row(table, key, [](const LockedRow& row) -> std::optional<uint64_t> {
+      if (row.stored == nullptr) return std::nullopt;
+      const Observation seen = Observation::of(*row.stored);
       if (seen.state == Observation::State::kLocked) return 0;
       if (seen.state == Observation::State::kInvalid || seen.is_live()) return std::nullopt;
       return seen.newest.timestamp();
@@ -123,14 +176,15 @@ class Tables {
 
   // Erases the row if it was deleted at or below `floor`. Returns false if a worker has locked it.
   bool purge(int table, std::string_view key, uint64_t floor, RetiredVersions& retired) {
-    return with_row(table, key, [&](StoredRow* stored) {
+    return with_row(table, key, [&](const LockedRow& row) {
+      StoredRow* const stored = row.stored;
       if (stored == nullptr) return true;
       const Observation seen = Observation::of(*stored);
       if (seen.state != Observation::State::kValid)
         return seen.state != Observation::State::kLocked;
       if (seen.is_live() || seen.newest.timestamp() > floor) return true;
       if (!seen.invalidate(*stored)) return false;
-      if (seen.newest.bytes() != Version::own_buffer(*stored)) retired.add(seen.newest.bytes(), 0);
+      if (seen.newest.bytes() != Version::own_buffer(*stored)) retired.add(seen.newest, 0);
       unlink(table, key);
       return true;
     });
@@ -138,21 +192,25 @@ class Tables {
 
   // Replaces `keys` with up to `limit` keys, including those of tombstones, and removes them from
   // `range`. Returns whether it may have more. A row that is being replayed may be missed.
-  bool take_keys(KeyRange& range, size_t limit, KeyList& keys) {
+  bool take_keys(KeyRange& range, size_t limit, KeyList& keys,
+                 Direction direction = Direction::kAscending) {
     const Tree rows = tree(range.table);
     const RcuScope reading;
     keys.table_ = range.table;
     keys.erasures_ = erasures_[range.table];
     keys.bytes_.clear();
     keys.rows_.clear();
-    rows.scan(range.from, Direction::kAscending, [&](std::string_view key, StoredRow* stored) {
-      if (range.before && key >= *range.before) return false;
+    const bool ascends = direction == Direction::kAscending;
+    const std::string first =
+        ascends ? range.from : (range.before ? key_before(*range.before) : highest_key());
+    rows.scan(first, direction, [&](std::string_view key, StoredRow* stored) {
+      if ((range.before && key >= *range.before) || (!ascends && key < range.from)) return false;
       keys.bytes_ += key;
       keys.rows_.push_back({keys.bytes_.size(), stored});
       return keys.size() < limit;
     });
     if (keys.size() < limit) return false;
-    range.from = key_after(keys[limit - 1]);
+    range.skip_through(keys[limit - 1], direction);
     return true;
   }
 
@@ -160,44 +218,23 @@ class Tables {
   // false if it is gone.
   template <class Use>
   bool read(const KeyList& keys, size_t position, const Use& use) {
-    constexpr size_t kPrefetchDistance = 8;
-    __builtin_prefetch(keys.rows_[std::min(position + kPrefetchDistance, keys.size() - 1)].stored);
-    const std::string_view key = keys[position];
-    const std::lock_guard<std::mutex> guard(lock_of(keys.table_, key));
-    StoredRow* stored = keys.rows_[position].stored;
-    if (erasures_[keys.table_] != keys.erasures_) {
-      const RcuScope reading;
-      stored = tree(keys.table_).find(key);
-    }
-    if (stored == nullptr) return false;
-    const Version newest(*stored);
-    use(RowView{key, newest.value(), newest.timestamp()});
-    return true;
+    return with_row(keys, position, [&](const LockedRow& row) {
+      if (row.stored == nullptr) return false;
+      const Version newest(*row.stored);
+      use(RowView{row.key, newest.value(), newest.timestamp()});
+      return true;
+    });
   }
 
  private:
   // Neighbours share a lock, so that a thread which walks a table keeps that lock in its cache.
-  std::mutex& lock_of(int table, std::string_view key) {
-    const size_t hash = std::hash<std::string_view>()(key.substr(0, key.size() - 1));
-    return stripes_[(hash + table) % stripes_.size()].mutex;
+  static size_t stripe_of(int table, std::string_view key) {
+    return (std::hash<std::string_view>()(key.substr(0, key.size() - 1)) + table) % kStripes;
   }
 
-  // Calls `use` with the row or null, and with its lock.
-  template <class Use>
-  auto with_row(int table, std::string_view key, const Use& use) -> decltype(use(nullptr)) {
-    const Tree rows = tree(table);
-    const RcuScope reading;
-    const std::lock_guard<std::mutex> guard(lock_of(table, key));
-    return use(rows.find(key));
-  }
-
-  void put(int table, const RowView& row, bool always) {
-    with_row(table, row.key, [&](StoredRow* stored) {
-      if (stored == nullptr) return insert(table, row);
-      if (always || row.timestamp > Version(*stored).timestamp()) {
-        assign_row(*stored, row.value, row.timestamp);
-      }
-    });
+  void put(const LockedRow& old, const RowView& row) {
+    if (old.stored == nullptr) return insert(old.table, row);
+    assign_row(*old.stored, row.value, row.timestamp);
   }
 
   void unlink(int table, std::string_view key) {
@@ -218,7 +255,7 @@ class Tables {
   struct alignas(64) Stripe {
     std::mutex mutex;
   };
-  std::vector<Stripe> stripes_{1024};
+  std::vector<Stripe> stripes_{kStripes};
   std::vector<std::atomic<uint64_t>> erasures_;
   ThreadPool pool_;
 };

@@ -30,6 +30,17 @@ enum class Direction { kAscending, kDescending };
 // The lowest key that is greater than `key`.
 inline std::string key_after(std::string_view key) { return std::string(key) + '\0'; }
 
+// The highest key that is less than `key`. It is also empty if there is none.
+inline std::string key_before(std::string_view key) {
+  std::string lower(key.substr(0, kMaxKeyBytes));
+  if (key.empty() || key.size() > kMaxKeyBytes) return lower;
+  if (lower.back() == '\0') return lower.erase(lower.size() - 1);
+  --lower.back();
+  return lower.append(kMaxKeyBytes - lower.size(), '\xff');
+}
+
+inline std::string highest_key() { return std::string(kMaxKeyBytes, '\xff'); }
+
 inline std::string_view view_of(const lcdf::Str& text) {
   return {text.data(), static_cast<size_t>(text.length())};
 }

@@ -56,6 +56,8 @@ class Version {
     return counter != 0 ? counter * kTimestampStep : reinterpret_cast<uintptr_t>(own.data);
   }
 
+  // A worker has written it, so it says what the row was before. Replay and loads leave no trace.
+  bool is_executed() const { return node().timestamp != 0; }
   bool is_first() const { return node().data_size == 0; }
   bool has_previous() const { return node().data_size > 0; }
   Version previous() const { return {node().data, static_cast<size_t>(node().data_size)}; }

@@ -52,6 +52,10 @@ class Caller {
   // `write`, it throws TableMismatch if the shards number their tables differently.
   Message read(uint32_t shard, const Message& request) {
     require_connection(shard);
+    if (request.kind == Kind::kReverseScan && peers_[shard].version < 2) {
+      throw std::invalid_argument("the leader of shard " + std::to_string(shard) +
+                                  " must be upgraded before another shard can scan it in reverse");
+    }
     involve(shard);
     Message reply = send(shard, request) ? receive(shard) : Message{Kind::kRefused};
     if (reply.kind == Kind::kRefused) doom();
@@ -140,7 +144,8 @@ class Caller {
   struct Peer {
     std::unique_ptr<Connection> connection;
     uint64_t epoch = 0;
-    bool is_greeted = false;
+    // The kCallVersion of its helper, or 0 until that has accepted the greeting.
+    uint32_t version = 0;
     // Its helper has been asked to lock rows for the present transaction.
     bool may_hold_locks = false;
     std::map<std::pair<int, std::string>, std::pair<WriteKind, std::string>> writes;
@@ -194,7 +199,7 @@ class Caller {
   }
 
   bool is_connected(const Peer& peer) const {
-    return peer.connection != nullptr && peer.is_greeted && peer.epoch == epoch_.number();
+    return peer.connection != nullptr && peer.version != 0 && peer.epoch == epoch_.number();
   }
 
   // Nothing more is sent in an epoch that a failed call has ended.
@@ -243,8 +248,8 @@ class Caller {
       peer.connection.reset();
     }
     const Message reply = greet(shard);
-    peer.is_greeted = reply.kind == Kind::kDone;
-    if (peer.is_greeted) return true;
+    peer.version = reply.kind == Kind::kDone ? ByteReader(reply.fields).number<uint32_t>() : 0;
+    if (peer.version != 0) return true;
     has_met_unavailable_shard_ = true;
     if (reply.kind == Kind::kTablesDiffer) throw TableMismatch(reply.fields);
     if (Clock::now() >= peer.warn_at && epoch_.is_running()) {

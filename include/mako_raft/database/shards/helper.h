@@ -104,7 +104,9 @@ class Helper {
       case Kind::kGetMiddle:
         return get_middle(fields);
       case Kind::kScan:
-        return scan(fields);
+        return scan(fields, &abstract_ordered_index::scan);
+      case Kind::kReverseScan:
+        return scan(fields, &abstract_ordered_index::rscan);
       case Kind::kLock:
       case Kind::kLockAndValidate:
         validates_at_once_ = request.kind == Kind::kLockAndValidate;
@@ -161,7 +163,7 @@ class Helper {
     reply({Kind::kDone, rows.values[(rows.values.size() - 1) / 2]});
   }
 
-  void scan(ByteReader& fields) {
+  void scan(ByteReader& fields, decltype(&abstract_ordered_index::scan) walk) {
     struct Page : abstract_ordered_index::scan_callback {
       Message rows = {Kind::kDone};
       uint64_t wanted = 0;
@@ -174,9 +176,9 @@ class Helper {
     } page;
     abstract_ordered_index& table = read_table(fields);
     const std::string from(fields.text());
-    const std::string before(fields.text());
+    const std::string end(fields.text());
     page.wanted = fields.number<uint64_t>();
-    table.scan(transaction_, from, &before, page, nullptr);
+    (table.*walk)(transaction_, from, &end, page, nullptr);
     reply(page.rows);
   }
 

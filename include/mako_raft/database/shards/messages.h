@@ -45,9 +45,12 @@ enum class Kind : uint8_t {
   kScan,
   // A reply to kHello, with the reason.
   kTablesDiffer,
+  // The same as kScan, for descending keys.
+  kReverseScan,
 };
 
-constexpr uint32_t kCallVersion = 1;
+// Version 2 has added kReverseScan.
+constexpr uint32_t kCallVersion = 2;
 
 enum class WriteKind : uint8_t { kPut, kInsert, kRemove };
 
@@ -98,7 +101,7 @@ struct Message {
     ByteReader reader(bytes);
     const auto kind = reader.number<Kind>();
     const auto clock = reader.number<uint64_t>();
-    if (kind > Kind::kTablesDiffer || clock / kTimestampStep >= uint64_t{1} << 48U) {
+    if (kind > Kind::kReverseScan || clock / kTimestampStep >= uint64_t{1} << 48U) {
       throw std::runtime_error("a message from another shard is malformed");
     }
     return {kind, std::string(bytes.substr(sizeof kind + sizeof clock)), clock};

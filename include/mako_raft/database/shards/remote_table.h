@@ -44,30 +44,14 @@ class RemoteTable : public mbta_ordered_index {
     value = caller().read(shard_, range_request(Kind::kGetMiddle, from, before)).fields;
   }
 
-  // Each page of rows takes a round trip.
   void scan(void*, const std::string& from, const std::string* before, scan_callback& callback,
             str_arena* strings) override {
-    constexpr uint64_t kFirstPageRows = 16;
-    constexpr uint64_t kPageRowsMax = 1 << 16;
-    const auto* const limited = dynamic_cast<const LimitedScan*>(&callback);
-    Message next = range_request(Kind::kScan, from, before != nullptr ? *before : "");
-    std::string own_string;
-    for (uint64_t rows = kFirstPageRows;; rows = std::min(8 * rows, kPageRowsMax)) {
-      const Message page = caller().read(
-          shard_, next.add_number(limited != nullptr ? limited->rows_wanted() : rows));
-      std::string_view last_key;
-      for (ByteReader fields(page.fields);;) {
-        if (fields.at_end()) return;
-        const std::string_view key = fields.text();
-        if (key.empty()) break;
-        std::string& value = strings != nullptr ? *(*strings)() : own_string;
-        value = fields.text();
-        if (!callback.invoke(key.data(), key.size(), value)) return;
-        last_key = key;
-      }
-      next = request(Kind::kScan).add_text(key_after(last_key));
-      next.add_text(before != nullptr ? *before : "");
-    }
+    read_range(Kind::kScan, from, before != nullptr ? *before : "", callback, strings);
+  }
+
+  void rscan(void*, const std::string& from, const std::string* after, scan_callback& callback,
+             str_arena* strings) override {
+    read_range(Kind::kReverseScan, from, after != nullptr ? *after : "", callback, strings);
   }
 
   const char* put(void*, lcdf::Str key, const std::string& value) override {
@@ -78,11 +62,7 @@ class RemoteTable : public mbta_ordered_index {
   }
   void remove(void*, lcdf::Str key) override { write(WriteKind::kRemove, key, ""); }
 
-  // Mako would use an empty local copy for these.
-
-  void rscan(void*, const std::string&, const std::string*, scan_callback&, str_arena*) override {
-    refuse("rscan");
-  }
+  // Mako would use an empty local copy for this.
   const char* put_mbta(void*, lcdf::Str, bool (*)(const std::string&, const std::string&),
                        const std::string&) override {
     refuse("put_mbta");
@@ -111,6 +91,32 @@ class RemoteTable : public mbta_ordered_index {
   Message range_request(Kind kind, const std::string& from, const std::string& before) {
     if (from.size() > kMaxKeyBytes || before.size() > kMaxKeyBytes) refuse("such a long key");
     return request(kind).add_text(from).add_text(before);
+  }
+
+  // Each page of rows takes a round trip.
+  void read_range(Kind kind, const std::string& from, const std::string& end,
+                  scan_callback& callback, str_arena* strings) {
+    constexpr uint64_t kFirstPageRows = 16;
+    constexpr uint64_t kPageRowsMax = 1 << 16;
+    const auto* const limited = dynamic_cast<const LimitedScan*>(&callback);
+    Message next = range_request(kind, from, end);
+    std::string own_string;
+    for (uint64_t rows = kFirstPageRows;; rows = std::min(8 * rows, kPageRowsMax)) {
+      const Message page = caller().read(
+          shard_, next.add_number(limited != nullptr ? limited->rows_wanted() : rows));
+      std::string_view last_key;
+      for (ByteReader fields(page.fields);;) {
+        if (fields.at_end()) return;
+        const std::string_view key = fields.text();
+        if (key.empty()) break;
+        std::string& value = strings != nullptr ? *(*strings)() : own_string;
+        value = fields.text();
+        if (!callback.invoke(key.data(), key.size(), value)) return;
+        last_key = key;
+      }
+      const std::string rest = kind == Kind::kScan ? key_after(last_key) : key_before(last_key);
+      next = request(kind).add_text(rest).add_text(end);
+    }
   }
 
   const char* write(WriteKind kind, const lcdf::Str& key, const std::string& value) {

@@ -5,14 +5,15 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 use super::create_cluster;
-use super::peers::replica::{number, run, start};
+use super::peers::replica::{assert_error, number, run, start};
 use crate::harness::sandbox::Sandbox;
-use crate::harness::{skip, topology};
+use crate::harness::{skip, topology, wait};
 use crate::network::{Connection, Firewall};
-use crate::terminals::Terminals;
+use crate::terminals::{Terminals, ALL};
 
 cases! {
     a_transaction_scans_a_table_of_another_shard,
+    a_healthy_shard_answers_stale_views_while_another_has_no_majority,
     calls_use_only_the_replication_port_even_beside_idle_connections,
     a_read_on_a_connection_that_a_firewall_has_forgotten_only_aborts,
 }
@@ -51,6 +52,28 @@ fn a_transaction_scans_a_table_of_another_shard() {
     assert_eq!(ask("phantom 1/b 1 earlier"), "2");
     assert_eq!(ask("phantom 1/b 10 zzz"), "2");
     finish(shards, epoch);
+}
+
+fn a_healthy_shard_answers_stale_views_while_another_has_no_majority() {
+    let mut shards = create_cluster::<2>(3);
+    for shard in &mut shards {
+        ALL.into_iter().for_each(|i| start(shard, i, "a"));
+    }
+    shards.iter().for_each(|shard| shard.tool("status --wait 60"));
+    shards[0].tool("transfer --to localhost");
+    shards.iter().for_each(|shard| shard.tool("status --wait 60"));
+    run(&shards[0], 0, "put 0/a 1/a key before");
+    for (number, shard) in shards.iter().enumerate() {
+        assert_eq!(ALL.map(|i| shard.ask(i, &format!("view {number}/a key"))), ["before"; 3]);
+    }
+
+    (1..3).for_each(|i| shards[1][i].kill());
+    assert_error(&shards[1], 0, "once view 1/a key", "cannot open a view: no leader confirmed");
+    assert_eq!(shards[1].ask(0, "once stale 1/a key"), "before");
+    shards[1][0].kill();
+    wait::until("the cluster to stop", shards[0].timeout(), || shards[0].status().0 != Some(0));
+    assert_eq!(shards[0].ask(0, "once stale 0/a key"), "before");
+    ALL.into_iter().for_each(|i| shards[0][i].kill());
 }
 
 /// Mako's file may name the machines of another cluster, or ones that have been replaced.

@@ -202,6 +202,10 @@ fn the_example_bank_keeps_its_durable_transactions_on_a_stand_in() {
     shard.tool("status --wait 60");
     shard.tool("check");
     assert!(!shard[0].log().contains("diverged"));
+    for i in ALL {
+        shard.take_lines(i).for_each(drop);
+        assert!(shard.await_prefix(i, "audit: ").ends_with(" accounts add up to 0"));
+    }
 
     (0..3).for_each(|i| shard[i].signal(Signal::TERM));
     (0..3).for_each(|i| shard.shut_down(i));

@@ -4,6 +4,7 @@
 //! - `timed_runs.rs`: `dbtest` as Mako's scripts run it
 //! - `own_startup.rs`: a program that uses Mako's own startup instead of a `Database`
 //! - `settings.rs`: a missing data directory, and a cluster file that does not fit the data
+//! - `growth.rs`: a restore that adds workers and shards
 //! - `peers/`: replicas that take commands, and the calls of earlier versions, for the other tests
 //! - `purging.rs`, `tables.rs`, `calls.rs`: deleted rows, the order of tables, and other shards
 
@@ -16,6 +17,7 @@ use crate::terminals::Terminals;
 
 mod calls;
 mod failover;
+mod growth;
 mod own_startup;
 mod peers;
 mod purging;
@@ -32,13 +34,14 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         purging::CASES,
         tables::CASES,
         calls::CASES,
+        growth::CASES,
     ]
     .into_iter()
     .flatten()
 }
 
 /// Configures shards with two partitions, and starts nothing. Mako's file is `mako.txt`.
-fn create_cluster<const SHARDS: usize>(replicas: usize) -> [Terminals; SHARDS] {
+pub(super) fn create_cluster<const SHARDS: usize>(replicas: usize) -> [Terminals; SHARDS] {
     let mut shards = [(); SHARDS].map(|()| Terminals::create());
     let files = shards.each_ref().map(|it| it.path("shard.yml"));
     for (number, shard) in (0..).zip(&mut shards) {

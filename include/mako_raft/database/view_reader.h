@@ -1,0 +1,129 @@
+// Copies rows as they were at the timestamp of a view.
+#ifndef MAKO_RAFT_DATABASE_VIEW_READER_H
+#define MAKO_RAFT_DATABASE_VIEW_READER_H
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+
+#include "batch.h"
+#include "deadline.h"
+#include "rcu.h"
+#include "tables.h"
+#include "views.h"
+
+namespace mako_raft::detail {
+
+// The methods throw ViewUnavailable. They hold no lock while they wait or call the application.
+class ViewReader {
+ public:
+  // It waits at most `timeout` for a row that a transaction has locked.
+  ViewReader(Tables& tables, Lease& lease, std::chrono::milliseconds timeout)
+      : tables_(tables), lease_(lease), timeout_(timeout) {}
+
+  std::optional<std::string> get(int table, std::string_view key) {
+    std::optional<std::string> result;
+    repeat_while_locked([&](const OldRows& old) {
+      return tables_.with_row(table, key, [&](const LockedRow& row) {
+        const std::optional<std::string_view> value = value_of(old, row);
+        if (value && *value != kTombstone) result = *value;
+        return value.has_value();
+      });
+    });
+    return result;
+  }
+
+  // Calls visit(key, value) until it returns false.
+  template <class Visit>
+  void scan(KeyRange range, Direction direction, const Visit& visit) {
+    constexpr size_t kFirstPageKeys = 16;
+    constexpr size_t kPageKeysMax = 256;
+    Page page;
+    for (size_t keys = kFirstPageKeys; page.has_more; keys = std::min(4 * keys, kPageKeysMax)) {
+      repeat_while_locked(
+          [&](const OldRows& old) { return copy_page(old, range, direction, keys, page); });
+      for (ByteReader rows(page.rows); !rows.at_end();) {
+        const std::string_view key = rows.text();
+        if (!visit(key, rows.text())) return;
+      }
+    }
+  }
+
+ private:
+  struct Page {
+    KeyList keys;
+    // The key and the value of each row.
+    std::string rows;
+    bool has_more = true;
+  };
+
+  // Returns nothing while a transaction has locked the row, and kTombstone if it was absent.
+  static std::optional<std::string_view> value_of(const OldRows& old, const LockedRow& row) {
+    if (row.stored == nullptr) return kTombstone;
+    const Observation seen = Observation::of(*row.stored);
+    if (seen.state == Observation::State::kLocked) return std::nullopt;
+    if (seen.state == Observation::State::kInvalid) return kTombstone;
+    const std::optional<std::string_view> value = old.value_of(row, seen.newest);
+    if (value) return value;
+    throw ViewUnavailable(
+        "a row has changed, and the version that the view needs was not kept; that happens to "
+        "values of more than 32,000 bytes, and just after an adoption");
+  }
+
+  // Replaces `page` with the next rows, and removes them from `range`. Returns false if the first
+  // is locked.
+  bool copy_page(const OldRows& old, KeyRange& range, Direction direction, size_t limit,
+                 Page& page) {
+    constexpr size_t kPageBytes = size_t{256} << 10U;
+    const auto copy = [&](const LockedRow& row) {
+      const std::optional<std::string_view> value = value_of(old, row);
+      if (value && *value != kTombstone) {
+        append_text(page.rows, row.key);
+        append_text(page.rows, *value);
+      }
+      return value.has_value();
+    };
+    page.rows.clear();
+    KeyRange listed = range;
+    page.has_more = tables_.take_keys(listed, limit, page.keys, direction);
+    size_t count = 0;
+    while (count < page.keys.size() && page.rows.size() < kPageBytes &&
+           tables_.with_row(page.keys, count, copy)) {
+      ++count;
+    }
+    page.has_more |= count < page.keys.size();
+    if (count > 0) range.skip_through(page.keys[count - 1], direction);
+    return count > 0 || !page.has_more;
+  }
+
+  // Mako signals no unlock. A lock lasts for microseconds, or for round trips to other shards.
+  template <class Attempt>
+  void repeat_while_locked(const Attempt& attempt) {
+    const auto as_reader = [&](const OldRows& old) {
+      const GuestThread guest;
+      const RcuScope reading;
+      return attempt(old);
+    };
+    if (lease_.use(as_reader)) return;
+    const Deadline deadline = std::chrono::steady_clock::now() + timeout_;
+    for (std::this_thread::yield(); !lease_.use(as_reader);) {
+      if (std::chrono::steady_clock::now() >= deadline) {
+        throw ViewUnavailable("a transaction has kept a row locked for longer than the timeout");
+      }
+      std::this_thread::sleep_for(std::chrono::microseconds(50));
+    }
+  }
+
+  Tables& tables_;
+  Lease& lease_;
+  const std::chrono::milliseconds timeout_;
+};
+
+}  // namespace mako_raft::detail
+
+#endif  // MAKO_RAFT_DATABASE_VIEW_READER_H
