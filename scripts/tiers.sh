@@ -51,6 +51,8 @@ smoke_tests='
   surface.a_released_host_finds_what_it_uses released_headers_11 released_headers_17
   surface.dbtest_header_loads_a_snapshot_of_ mako_releases
   surface.the_example_bank_restarts_ mako_bank
+  surface.views_need_each_pin_and_hook mako_view_parts
+  surface.a_host_that_cannot_grow_ mako_worker
   surface.a_timed_dbtest_(ends_and_runs_again|leaves_shards) mako_dbtest
   surface.(an_application_runs_in_memory_|a_shard_with_data_does_not_join_) mako_bank mako_worker
   surface.makos_startup_ends_ mako_dbtest mako_dbtest_3f2c08ec
@@ -59,7 +61,7 @@ smoke_tests='
   kv_server.(a_start_without_a_data_|a_slip_in_|the_data_of_|a_bad_write_is_found_) kv_server
   kv_server.(another_user_|another_machine_|a_fast_leader_) kv_server kv_fast_clock
   kv_server.(a_database_that_outgrows_|a_leader_with_a_frozen_disk_) kv_server
-  mako_kv_server.(redis_cli_|nothing_is_executed_after_a_redirect) mako_kv_server
+  mako_kv_server.(redis_cli_|a_follower_answers_reads_|nothing_is_executed_after_a_redirect) mako_kv_server
   sqlite_service.(an_existing_database_|sql_has_the_same_) sqlite_service
   examples.three_replicas_and_one_is_killed_c$ example_c
   cluster.(steady|mako_model|kill_the_leader_under_load|learner|bad_input|bad_files)$ node own_names

@@ -35,7 +35,7 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
     add_dependencies(kv_${kind}_server kv_server)
   endforeach()
 
-  add_executable(mako_kv_server "${example}/mako_store.cc" "${example}/mako_worker.cc"
+  add_executable(mako_kv_server "${example}/mako_reader.cc" "${example}/mako_store.cc" "${example}/mako_worker.cc"
     "$<FILTER:$<TARGET_OBJECTS:kv_server>,EXCLUDE,/shard_store[.]cc>")
   target_include_directories(mako_kv_server PRIVATE ../mako_stand_in)
   target_link_libraries(mako_kv_server PRIVATE kv_commands compiled_helper stand_in_allocations PkgConfig::LIBEVENT)

@@ -116,9 +116,10 @@ class History:
     @contextmanager
     def load(self, addresses: list[Address], seed: int) -> Iterator[None]:
         stop = threading.Event()
-        with ThreadPoolExecutor(CLIENTS) as pool:
+        with ThreadPoolExecutor(CLIENTS + len(addresses)) as pool:
             generators = [random.Random(f"{seed}.{number}") for number in range(CLIENTS)]
             clients = [pool.submit(self._run_client, addresses, it, stop) for it in generators]
+            clients += [pool.submit(self._run_reader, it, stop) for it in addresses]
             try:
                 yield
             finally:
@@ -157,6 +158,15 @@ class History:
                     for _ in range(rng.randint(1, MAX_PIPELINE)):
                         session.send(pair, transaction())
 
+    def _run_reader(self, address: Address, stop: threading.Event) -> None:
+        """Reads the pair that the others write, on one replica whatever its role."""
+        commands = itertools.cycle([("GET", 0), ("MGET", 0), ("GET", 1)])
+        while not stop.wait(0.05):
+            with suppress(ConnectionError), closing(Session(self, address)) as session:
+                session.read_on_followers()
+                while session.receive() and not stop.wait(0.01):
+                    session.send(self.next_pair(), [self.command(*next(commands))])
+
 
 class Session:
     """A connection whose requests are recorded. An outcome is unknown until its reply arrives."""
@@ -169,6 +179,9 @@ class Session:
 
     def close(self) -> None:
         self._client.close()
+
+    def read_on_followers(self) -> None:
+        assert self._client.call("READONLY") == "OK"
 
     def send(self, pair: int, commands: list[Command]) -> None:
         writes = [step for command in commands for step in command.writes()]

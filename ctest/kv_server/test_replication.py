@@ -31,6 +31,23 @@ def test_nothing_is_executed_after_a_redirect(shard):
     assert follower.connect().scan() == []
 
 
+def test_a_follower_answers_reads_after_readonly(shard):
+    leader, client = shard.leader().connect(), shard.followers()[0].connect()
+    assert client.call("READONLY") == "OK"
+    for value in map(str, range(50)):
+        leader.call("MSET", "a", value, "b", value)
+        expected = leader.call("MGET", "a", "b", "c")
+        assert client.call("MGET", "a", "b", "c") == expected
+    # Only the leader can remove an expired key, and the connection stays usable.
+    leader.call("SET", "c", 1, "PX", 1)
+    wait_for("the key to expire", lambda: client.call("GET", "c") in (None, Error("MOVED")))
+    assert client.call("EXISTS", "a") == 1
+    # A read must not overtake a write that was redirected.
+    assert client.call("SET", "a", 1) == client.call("GET", "a") == Error("MOVED")
+    other = shard.followers()[0].connect()
+    assert other.pipeline(["READONLY"], ["READWRITE"], ["GET", "a"]) == ["OK", "OK", Error("MOVED")]
+
+
 def test_only_the_requests_after_asking_are_executed(shard):
     follower = shard.followers()[0]
     client, increment = follower.connect(), ["INCR", "n"]

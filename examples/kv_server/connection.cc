@@ -156,13 +156,17 @@ bool Connection::dispatch() {
     }
   } else if (!has_leader) {
     refuse_batch(no_leader);
-  } else if (topology.is_leader && !is_fenced_) {
+  } else if (!is_fenced_ && (topology.is_leader || (is_follower_read() && !needs_leader_))) {
     is_executing_ = true;
+    needs_leader_ = !topology.is_leader;
     service_.store.execute(batch_, [weak = weak_from_this()](const Outcome& outcome) {
       if (const auto self = weak.lock()) self->complete(outcome);
     });
   } else {
+    // A read that this follower cannot answer does not keep it from answering later ones.
+    const bool fences = is_fenced_ || !is_follower_read();
     refuse_batch([&](const Transaction& refused) { return redirect(topology, refused); });
+    is_fenced_ = fences;
     // A client that does not follow ASK needs a new connection to use this leader.
     if (topology.is_leader) asking_timer_.start(kAskingTimeout);
   }
@@ -197,6 +201,7 @@ void Connection::answer(const std::vector<std::string>& replies) {
     output_ += later_replies;
     later_bytes_ -= later_replies.size();
   }
+  if (!replies.empty()) needs_leader_ = false;
   const auto count = static_cast<ptrdiff_t>(replies.size());
   batch_.remove_first(replies.size());
   queued_.erase(queued_.begin(), queued_.begin() + count);
@@ -264,6 +269,10 @@ void Connection::resume_sending(short flags) {
 bool Connection::knows_leaders() const {
   const Topology& topology = service_.topology;
   return batch_.empty() && deferred_ ? topology.has_all_leaders() : !topology.leader().empty();
+}
+
+bool Connection::is_follower_read() const {
+  return session_.reads_on_followers() && batch_.writes() == 0;
 }
 
 bool Connection::is_output_full() const {

@@ -65,6 +65,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void close();
   size_t unsent_bytes() const { return output_.size() - sent_bytes_; }
   bool knows_leaders() const;
+  bool is_follower_read() const;
   bool is_output_full() const;
   bool has_work() const { return !batch_.empty() || deferred_; }
 
@@ -93,6 +94,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool is_executing_ = false;
   // The store still has a batch for which the timer has answered.
   bool is_abandoned_ = false;
+  // This replica has been asked as a follower, and has answered nothing since.
+  bool needs_leader_ = false;
   // The consecutive outcomes with has_lost_conflicts.
   int lost_turns_ = 0;
   // The wait for a leader has timed out, so further requests do not wait until one is known.

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "event_loop.h"
+#include "mako_reader.h"
 #include "mako_worker.h"
 #include "store.h"
 
@@ -19,10 +20,9 @@ namespace {
 using mako_raft::Database;
 
 // A connection has one batch outstanding, and so has the sweeper, which bounds this queue.
+template <class Job>
 class JobQueue {
  public:
-  using Job = std::function<void(MakoWorker&)>;
-
   void push(Job job) {
     std::unique_lock lock(mutex_);
     jobs_.push_back(std::move(job));
@@ -30,14 +30,19 @@ class JobQueue {
     changed_.notify_one();
   }
 
-  // Returns no job once the queue is closed and empty.
-  Job pop() {
-    std::unique_lock lock(mutex_);
-    changed_.wait(lock, [this] { return is_closed_ || !jobs_.empty(); });
-    if (jobs_.empty()) return nullptr;
+  // These two return no job once the queue is closed and empty.
+
+  std::optional<Job> pop() {
+    const std::unique_lock lock = wait();
+    if (jobs_.empty()) return std::nullopt;
     Job job = std::move(jobs_.front());
     jobs_.pop_front();
     return job;
+  }
+
+  std::deque<Job> pop_all() {
+    const std::unique_lock lock = wait();
+    return std::exchange(jobs_, {});
   }
 
   bool is_empty() {
@@ -52,6 +57,12 @@ class JobQueue {
   }
 
  private:
+  std::unique_lock<std::mutex> wait() {
+    std::unique_lock lock(mutex_);
+    changed_.wait(lock, [this] { return is_closed_ || !jobs_.empty(); });
+    return lock;
+  }
+
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<Job> jobs_;
@@ -77,6 +88,7 @@ Topology topology_of(const mako_raft::DatabaseState& state) {
 }
 
 // Any free worker executes a batch, and takes the next one while the replies become durable.
+// Batches that only read share a view instead, which needs no log.
 class MakoStore : public Store {
  public:
   MakoStore(EventLoop& loop, const std::string& process, const std::vector<std::string>& files,
@@ -88,6 +100,7 @@ class MakoStore : public Store {
     database_->publish_address(address);
     database_->start();
     while (threads_.size() < database_->workers()) threads_.emplace_back([this] { work(); });
+    threads_.emplace_back([this] { read(); });
   }
 
   // NOLINTNEXTLINE(bugprone-exception-escape): only a callback's thread may not shut down.
@@ -96,20 +109,12 @@ class MakoStore : public Store {
   }
 
   void execute(const Batch& batch, Done done) override {
-    jobs_.push([this, batch, done = std::move(done)](MakoWorker& worker) {
-      std::vector<HeldReply> held = worker.execute(batch);
-      if (held.empty()) {
-        Outcome outcome;
-        outcome.has_lost_conflicts = worker.has_lost_conflict();
-        return loop_.post([done, outcome] { done(outcome); });
-      }
-      // The earlier outcomes are final when the last one is.
-      const mako_raft::Receipt last = held.back().receipt;
-      database_->on_outcome(last, [this, held = std::move(held), done](mako_raft::Outcome) mutable {
-        loop_.post([done, outcome = release(held)] { done(outcome); });
-      });
-      worker.catch_up_on_sweep();
-    });
+    // In a cluster, only transactions are serializable with those that span shards.
+    if (batch.writes() == 0 && (tables_.size() == 1 || !is_leader_)) {
+      reads_.push({batch, std::move(done), {}});
+    } else {
+      execute_on_worker(batch, std::move(done));
+    }
   }
 
   // No client learns of these removals, so nothing waits until they are durable.
@@ -131,6 +136,7 @@ class MakoStore : public Store {
     database_->watch_state([this, changed](const mako_raft::DatabaseState& state) {
       loop_.post([this, changed, state] {
         if (database_->has_shut_down()) return;
+        is_leader_ = state.is_leader;
         state.failure ? loop_.stop() : changed(topology_of(state));
       });
     });
@@ -142,11 +148,52 @@ class MakoStore : public Store {
   }
 
  private:
+  struct Read {
+    Batch batch;
+    Done done;
+    Outcome outcome;
+  };
+
+  void execute_on_worker(const Batch& batch, Done done) {
+    jobs_.push([this, batch, done = std::move(done)](MakoWorker& worker) {
+      std::vector<HeldReply> held = worker.execute(batch);
+      if (held.empty()) {
+        Outcome outcome;
+        outcome.has_lost_conflicts = worker.has_lost_conflict();
+        return loop_.post([done, outcome] { done(outcome); });
+      }
+      // The earlier outcomes are final when the last one is.
+      const mako_raft::Receipt last = held.back().receipt;
+      database_->on_outcome(last, [this, held = std::move(held), done](mako_raft::Outcome) mutable {
+        loop_.post([done, outcome = release(held)] { done(outcome); });
+      });
+      worker.catch_up_on_sweep();
+    });
+  }
+
+  // The reads that arrive while one view opens share the next.
+  void read() {
+    for (std::deque<Read> reads; !(reads = reads_.pop_all()).empty();) {
+      try {
+        const mako_raft::View view(*database_);
+        for (Read& each : reads) each.outcome.replies = read_from(view, tables_, each.batch);
+      } catch (const mako_raft::ViewUnavailable&) {  // NOLINT(bugprone-empty-catch)
+        // The rest have no replies, so they go to a worker.
+      }
+      loop_.post([this, reads = std::move(reads)] {
+        for (const Read& each : reads) {
+          const bool needs_worker = each.outcome.replies.empty() && !database_->has_shut_down();
+          needs_worker ? execute_on_worker(each.batch, each.done) : each.done(each.outcome);
+        }
+      });
+    }
+  }
+
   void work() {
     try {
       MakoWorker worker(*database_, tables_);
-      while (const JobQueue::Job job = jobs_.pop()) {
-        job(worker);
+      while (const auto job = jobs_.pop()) {
+        (*job)(worker);
         if (jobs_.is_empty()) worker.flush();
       }
     } catch (const std::exception& error) {
@@ -174,6 +221,7 @@ class MakoStore : public Store {
   void stop() {
     if (std::optional<std::string> failure = database_->shut_down()) failure_ = std::move(failure);
     jobs_.close();
+    reads_.close();
     for (std::thread& thread : std::exchange(threads_, {})) thread.join();
   }
 
@@ -181,7 +229,9 @@ class MakoStore : public Store {
   const std::shared_ptr<Database> database_;
   // By shard.
   std::vector<mako_raft::Table*> tables_;
-  JobQueue jobs_;
+  JobQueue<std::function<void(MakoWorker&)>> jobs_;
+  JobQueue<Read> reads_;
+  bool is_leader_ = false;
   std::vector<std::thread> threads_;
   std::optional<std::string> failure_;
 };

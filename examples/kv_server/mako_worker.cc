@@ -21,9 +21,8 @@ static_assert(Rows::kMaxKeyBytes == Txn::kMaxKeyBytes &&
                   Rows::kMaxOperations == Txn::kMaxOperations && Rows::kMaxBytes == Txn::kMaxBytes,
               "both stores must have the same limits");
 
-// After this time or this much data, the rest of a batch waits for the other connections.
+// After this time, the rest of a batch waits for the other connections.
 constexpr std::chrono::seconds kTurn{1};
-constexpr size_t kBatchReadBytes = 1 << 20;
 // A worker looks at one range after this much work, which costs little if no key is overdue.
 constexpr std::chrono::milliseconds kSampleInterval{2};
 // A removal is a transaction of its own, so it takes longer than one of many writes in a MULTI.
@@ -67,8 +66,7 @@ class MakoRows : public Rows {
 
  private:
   mako_raft::Table& table_of(const std::string& key) const {
-    if (tables_.size() == 1) return *tables_[0];
-    return *tables_[shard_of(slot_of(Keyspace::key_in(key)), tables_.size())];
+    return *tables_[shard_of_row(key, tables_.size())];
   }
 
   Txn& txn_;
@@ -76,6 +74,10 @@ class MakoRows : public Rows {
 };
 
 }  // namespace
+
+size_t shard_of_row(const std::string& row_key, size_t shards) {
+  return shards == 1 ? 0 : shard_of(slot_of(Keyspace::key_in(row_key)), shards);
+}
 
 MakoWorker::MakoWorker(mako_raft::Database& database, const std::vector<mako_raft::Table*>& tables)
     : worker_(database), tables_(tables) {}

@@ -14,6 +14,11 @@
 
 namespace kv {
 
+// After it has read this much, the rest of a batch waits for the other connections.
+constexpr size_t kBatchReadBytes = 1 << 20;
+
+size_t shard_of_row(const std::string& row_key, size_t shards);
+
 // A reply that must wait until its receipt is durable.
 struct HeldReply {
   mako_raft::Receipt receipt;

@@ -57,8 +57,10 @@ Session::Action Session::handle_local(const Request& request, const Topology& to
   if (name == "auth") return authenticate(request);
   if (name == "asking") return asking_reply;
   if (name == "hello") return greet(request, topology);
-  // A follower redirects reads nevertheless, because they are linearizable.
-  if (name == "readonly" || name == "readwrite") return resp::kOk;
+  if (name == "readonly" || name == "readwrite") {
+    reads_on_followers_ = name == "readonly";
+    return resp::kOk;
+  }
   if (name == "select")
     return request[1] == "0" ? resp::kOk : resp::error("ERR there is only the database 0");
   if (name == "info") return info_reply(topology);

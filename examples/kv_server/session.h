@@ -32,6 +32,8 @@ class Session {
   bool is_admitted() const { return is_admitted_; }
   // For the reply to the last request.
   bool speaks_version_3() const { return speaks_version_3_; }
+  // The client has sent READONLY.
+  bool reads_on_followers() const { return reads_on_followers_; }
   size_t max_request_bytes() const { return is_admitted_ ? kMaxRequestBytes : 65'536; }
   Action handle(Request request, const Topology& topology);
 
@@ -55,6 +57,7 @@ class Session {
   const std::string& password_;
   bool is_admitted_;
   bool speaks_version_3_ = false;
+  bool reads_on_followers_ = false;
   std::string name_;
   std::optional<Multi> multi_;
 };

@@ -63,7 +63,8 @@ class Store {
   using SweepDone = std::function<void(const std::vector<Swept>&)>;
 
   virtual ~Store() = default;
-  // Executes the transactions in order, and calls `done` once, in a later turn of the loop.
+  // Executes the transactions in order, and calls `done` once, in a later turn of the loop. A
+  // follower answers only reads of its own shard, and none that has to remove an overdue key.
   virtual void execute(const Batch& batch, Done done) = 0;
   // Looks at about Keyspace::kMaxScanKeys keys of this shard from each cursor on, and removes the
   // overdue ones. It calls `done` in the same way, with the results for the first cursors.
