@@ -49,9 +49,9 @@ plant(no_announcement_of_a_load host.h
 plant(no_announcement_of_an_undo host.h
   "views_.announce(cut);"
   "if (!PLANTED) views_.announce(cut);")
-plant(no_images host.h
-  "views.note_write(old, row);"
-  "if (!PLANTED) views.note_write(old, row);")
+plant(no_images replay.h
+  "views_.note_write(old, write.row);"
+  "if (!PLANTED) views_.note_write(old, write.row);")
 plant(no_late_writes old_rows.h
   "add_image(row, write);"
   "if (!PLANTED) add_image(row, write);")
@@ -64,9 +64,9 @@ plant(no_end_at_a_load host.h
 plant(no_check_of_freed_chains old_rows.h
   "version.timestamp() <= freed_"
   "(!PLANTED && version.timestamp() <= freed_)")
-plant(no_limit_of_images host.h
-  "views.finish();"
-  "if (!PLANTED) views.finish();")
+plant(no_limit_of_images replay.h
+  "views_.finish();"
+  "if (!PLANTED) views_.finish();")
 plant(no_limit_of_versions host.h
   "views_.charge(pin, stable);"
   "if (!PLANTED) views_.charge(pin, stable);")

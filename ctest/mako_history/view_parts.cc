@@ -121,18 +121,14 @@ void an_older_write_can_arrive_after_a_newer_one() {
 
 void a_batch_notices_a_view_that_opens_meanwhile() {
   Replica replica;
-  Views::Replay slow_partition(replica.host.views());
-  const auto write = [&](const RowView& row) {
-    replica.host.tables().with_row(1, row.key, [&](const LockedRow& old) {
-      slow_partition.note_write(old, row);
-      replica.host.tables().put_if_newer(old, row);
-    });
-  };
+  Replay slow_partition(replica.host.tables(), replica.host.views());
   replica.host.views().announce(20);
-  write({"a", "2", 20});
+  // This is more than a group.
+  for (int row = 0; row < 100; ++row) slow_partition.add(1, {"a", "2", 20});
   const auto view = replica.open();
   replica.replay(30, {{1, "b", "3"}});
-  write({"b", "2", 20});
+  slow_partition.add(1, {"b", "2", 20});
+  slow_partition.finish();
   CHECK(replica.read(*view) == "a2b2");
 }
 

@@ -5,6 +5,7 @@
 #include <mako_raft/database/edits.h>
 #include <mako_raft/database/load.h>
 #include <mako_raft/database/local_table.h>
+#include <mako_raft/database/replay.h>
 #include <mako_raft/database/snapshot.h>
 
 #include <deque>
@@ -70,12 +71,16 @@ class OfflineShard : public mbta_wrapper {
   void retire_to(RetiredVersions& versions) { executor_.emplace(1, 0, &versions); }
 
   void replay(const std::string& transactions, uint64_t newest) {
-    for_each_write(batch_of(transactions), newest,
-                   [this](int number, const RowView& row) { put_if_newer(number, row); });
+    const std::string batch = batch_of(transactions);
+    Views none(0);
+    Replay writes(tables, none);
+    for_each_write(batch, newest, [&](int number, const RowView& row) { writes.add(number, row); });
+    writes.finish();
   }
 
   void put_if_newer(int number, const RowView& row) {
-    tables.with_row(number, row.key, [&](const LockedRow& old) { tables.put_if_newer(old, row); });
+    const RcuScope reading;
+    tables.put_if_newer(number, row, {}, [](const LockedRow&) {});
   }
 
   // Runs `function` in a worker's transaction, with the timestamp 10 * `counter`. Returns whether

@@ -11,6 +11,7 @@
 #include <string>
 #include <string_view>
 
+#include "node.h"
 #include "rows.h"
 #include "threadinfo.h"
 
@@ -23,6 +24,7 @@ template <class Tree>
 class LeafOf {
  public:
   static constexpr int width = 15;
+  using base_type = NodeOf<Tree>;
   enum { modstate_insert, modstate_remove };
 
   // What is left of a key in the leaf's layer.

@@ -118,6 +118,7 @@ class Masstree {
     });
   }
 
+  const NodeOf<Masstree>* root() const { return &root_; }
   int stable() const { return 0; }
 
   int stable_last_key_compare(const key_type& key, int, threadinfo&) const {
@@ -135,6 +136,7 @@ class Masstree {
 
  private:
   friend class LeafOf<Masstree>;
+  friend struct NodeOf<Masstree>;
 
   struct Node {
     versioned_str_struct* row;
@@ -158,6 +160,7 @@ class Masstree {
     }
   }
 
+  const NodeOf<Masstree> root_{this};
   mutable std::mutex mutex_;
   std::map<std::string, Node*> nodes_;
   // It stays when the leaf is emptied.

@@ -14,6 +14,8 @@
 #include <string>
 #include <string_view>
 #include <thread>
+#include <utility>
+#include <vector>
 
 #include "../failover.h"
 #include "../streamed_snapshots.h"
@@ -26,6 +28,7 @@
 #include "partition.h"
 #include "process.h"
 #include "purger.h"
+#include "replay.h"
 #include "schema.h"
 #include "shards/server.h"
 #include "snapshot.h"
@@ -343,21 +346,18 @@ class Host : public FailoverHost {
     const uint64_t newest =
         committed.timestamp != 0 ? committed.timestamp : last_timestamp_bits(batch);
     if (committed.timestamp == 0) note_stored(newest);
-    Views::Replay views(views_);
-    const RcuScope one_for_all_rows;
+    Replay replay(tables_, views_);
+    std::vector<std::pair<int, RowView>> deletions;
     for_each_write(batch, newest, [&](int id, const RowView& row) {
       if (row.timestamp > committed.cut) return;
       require_own_table(id);
-      if (!committed.is_own) {
-        tables_.with_row(id - id_offset_, row.key, [&](const LockedRow& old) {
-          views.note_write(old, row);
-          tables_.put_if_newer(old, row);
-        });
-      }
-      if (row.value != kTombstone) return;
-      purger_.note_deletion(committed.partition, id - id_offset_, row.key, row.timestamp);
+      if (!committed.is_own) replay.add(id - id_offset_, row);
+      if (row.value == kTombstone) deletions.emplace_back(id - id_offset_, row);
     });
-    views.finish();
+    replay.finish();
+    for (const auto& [table, row] : deletions) {
+      purger_.note_deletion(committed.partition, table, row.key, row.timestamp);
+    }
   }
 
   void require_own_table(int id) {

@@ -36,7 +36,8 @@ class LocalTable : public mbta_ordered_index {
   const char* put(void*, lcdf::Str key, const std::string& value) override {
     check_sizes(key, value);
     write([&] {
-      if (StoredRow* const row = tree_.find(view_of(key))) return update(row, view_of(key), value);
+      StoredRow* const row = Executor::current().reads().find(tree_, view_of(key));
+      if (row != nullptr) return update(row, view_of(key), value);
       if (!tree_.add_insert(view_of(key), value)) conflict();
     });
     return nullptr;
@@ -62,7 +63,7 @@ class LocalTable : public mbta_ordered_index {
   void remove(void*, lcdf::Str key) override {
     write([&] {
       read(view_of(key));
-      StoredRow* const row = tree_.find(view_of(key));
+      StoredRow* const row = Executor::current().reads().find(tree_, view_of(key));
       if (row == nullptr) return;
       item_for_write(row, view_of(key));
       tree_.add_deletion(view_of(key));
@@ -149,7 +150,7 @@ class LocalTable : public mbta_ordered_index {
       if (row == nullptr) return std::nullopt;
       const Observation seen = observe(*row);
       if (!seen.is_live()) return std::nullopt;
-      Executor::current().reads().add_row(row, seen.word);
+      Executor::current().reads().add_row(tree_, key, row, seen.word);
       return seen.newest;
     };
     if (const std::optional<Version> newest = find_live()) return newest;

@@ -50,14 +50,24 @@ class ReadSet {
   // Call it before each transaction.
   void clear() {
     has_step_ = false;
+    last_.row = nullptr;
     rows_.clear();
     absences_.clear();
     ranges_.clear();
   }
 
-  void add_row(StoredRow* row, uint64_t word) {
+  void add_row(const Tree& tree, std::string_view key, StoredRow* row, uint64_t word) {
     add_step();
     rows_.emplace_back(row, word);
+    last_.tree = &tree;
+    last_.key = key;
+    last_.row = row;
+  }
+
+  // Saves the search for a row that is updated directly after it was read.
+  StoredRow* find(const Tree& tree, std::string_view key) const {
+    const bool is_last = last_.row != nullptr && last_.tree == &tree && last_.key == key;
+    return is_last ? last_.row : tree.find(key);
   }
 
   // For these two, `clock` is latest_timestamp() from before the read.
@@ -109,6 +119,11 @@ class ReadSet {
     if (!std::exchange(has_step_, true)) step_.add_to_transaction();
   }
 
+  struct {
+    const Tree* tree = nullptr;
+    std::string key;
+    StoredRow* row = nullptr;
+  } last_;
   bool has_step_ = false;
   std::vector<std::pair<StoredRow*, uint64_t>> rows_;
   std::vector<Read<std::string>> absences_;

@@ -5,7 +5,8 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
-#include <functional>
+#include <cstdlib>
+#include <cstring>
 #include <mako.hh>
 #include <mutex>
 #include <optional>
@@ -123,9 +124,40 @@ class Tables {
     return use(row);
   }
 
-  // For replay, which keeps the newest write.
-  void put_if_newer(const LockedRow& old, const RowView& row) {
+  // What replay knows of a row, which saves a search.
+  struct Hint {
+    // Its row, if the table has had no further erasure.
+    StoredRow* stored = nullptr;
+    uint64_t erasures = 0;
+    bool is_likely_new = false;
+  };
+
+  // For replay, which keeps the newest write. Calls `note` with the LockedRow as it was before. It
+  // needs an RcuScope.
+  template <class Note>
+  void put_if_newer(int table, const RowView& row, const Hint& hint, const Note& note) {
+    LockedRow old = {stripe_of(table, row.key), table, row.key, hint.stored};
+    const std::lock_guard<std::mutex> guard(stripes_[old.stripe].mutex);
+    if (hint.is_likely_new) {
+      StoredRow* const created = make_row(row.value, row.timestamp);
+      old.stored = tree(table).insert_if_absent(row.key, created);
+      if (old.stored == nullptr) return note(old);
+      std::free(created);
+    } else if (old.stored == nullptr || erasures_[table] != hint.erasures) {
+      old.stored = tree(table).find(row.key);
+    }
+    note(old);
     if (old.stored == nullptr || row.timestamp > Version(*old.stored).timestamp()) put(old, row);
+  }
+
+  // Counts the rows that have left the table, except those of aborted inserts.
+  uint64_t erasures(int table) const { return erasures_[table]; }
+
+  Tree tree(int table) {
+    if (table < kFirstTable || table > kLastTable) {
+      throw std::runtime_error("table " + std::to_string(table) + " is not in this shard");
+    }
+    return Tree(*database_.get_index_by_table_id(table + id_offset_));
   }
 
   void overwrite(int table, const RowView& row) {
@@ -229,7 +261,16 @@ class Tables {
  private:
   // Neighbours share a lock, so that a thread which walks a table keeps that lock in its cache.
   static size_t stripe_of(int table, std::string_view key) {
-    return (std::hash<std::string_view>()(key.substr(0, key.size() - 1)) + table) % kStripes;
+    constexpr uint64_t kMultiplier = 0x9e3779b97f4a7c15;
+    uint64_t hash = table;
+    const size_t size = key.empty() ? 0 : key.size() - 1;
+    size_t at = 0;
+    for (uint64_t word = 0; at + sizeof word <= size; at += sizeof word) {
+      std::memcpy(&word, key.data() + at, sizeof word);
+      hash = (hash ^ word ^ hash >> 32U) * kMultiplier;
+    }
+    for (; at < size; ++at) hash = hash << 8U ^ hash >> 56U ^ static_cast<unsigned char>(key[at]);
+    return ((hash ^ hash >> 32U) * kMultiplier >> 32U) % kStripes;
   }
 
   void put(const LockedRow& old, const RowView& row) {
@@ -241,13 +282,6 @@ class Tables {
     tree(table).erase(key);
     // Last, and under the row's lock: a scan that sees the new count cannot find the row.
     ++erasures_[table];
-  }
-
-  Tree tree(int table) {
-    if (table < kFirstTable || table > kLastTable) {
-      throw std::runtime_error("table " + std::to_string(table) + " is not in this shard");
-    }
-    return Tree(*database_.get_index_by_table_id(table + id_offset_));
   }
 
   abstract_db& database_;

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "descent.h"
 #include "leaf.h"
 #include "node_pool.h"
 #include "rcu.h"
@@ -49,6 +50,8 @@ inline std::string_view view_of(const lcdf::Str& text) {
 // long as that lasts.
 class Tree {
  public:
+  using Search = Descent<Leaf::base_type>;
+
   explicit Tree(abstract_ordered_index& table)
       : tree_(&mako_tree_of(static_cast<mbta_ordered_index&>(table))) {}
 
@@ -57,6 +60,8 @@ class Tree {
     Internals::Cursor cursor(table(), text_of(key));
     return cursor.find_unlocked(thread()) ? cursor.value() : nullptr;
   }
+
+  Search begin_search(std::string_view key) const { return {table().root(), key}; }
 
   // Calls `visit` with each key from `from` on and its row, until it returns false. It sees every
   // key that no other thread inserts or erases meanwhile.
@@ -71,7 +76,7 @@ class Tree {
     }
   }
 
-  // These three change the tree at once. The caller keeps other threads from inserting or erasing
+  // These four change the tree at once. The caller keeps other threads from inserting or erasing
   // the same key.
 
   // Returns the leaf that has taken the key.
@@ -82,6 +87,16 @@ class Tree {
     cursor.value() = row;
     cursor.finish(1, thread());
     return *cursor.node();
+  }
+
+  // Returns the key's row, and inserts nothing, if it has one.
+  StoredRow* insert_if_absent(std::string_view key, StoredRow* row) const {
+    NodePool::prepare_insert(key.size());
+    Internals::LockingCursor cursor(table(), text_of(key));
+    StoredRow* const present = cursor.find_insert(thread()) ? cursor.value() : nullptr;
+    if (present == nullptr) cursor.value() = row;
+    cursor.finish(present == nullptr ? 1 : 0, thread());
+    return present;
   }
 
   // Ascending keys at the end of the table take only one search for each leaf.

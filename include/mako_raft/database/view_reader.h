@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 #include <thread>
+#include <vector>
 
 #include "batch.h"
 #include "deadline.h"
@@ -47,18 +48,33 @@ class ViewReader {
     for (size_t keys = kFirstPageKeys; page.has_more; keys = std::min(4 * keys, kPageKeysMax)) {
       repeat_while_locked(
           [&](const OldRows& old) { return copy_page(old, range, direction, keys, page); });
-      for (ByteReader rows(page.rows); !rows.at_end();) {
-        const std::string_view key = rows.text();
-        if (!visit(key, rows.text())) return;
+      for (const Page::Row& row : page.rows) {
+        if (!visit(page.keys[row.position], std::string_view(&page.values[row.start], row.size))) {
+          return;
+        }
       }
     }
   }
 
  private:
   struct Page {
+    struct Row {
+      size_t position;
+      size_t start;
+      size_t size;
+    };
+
+    // For the key at `position`.
+    void add(std::string_view value) {
+      rows.push_back({position, values.size(), value.size()});
+      values += value;
+    }
+
     KeyList keys;
-    // The key and the value of each row.
-    std::string rows;
+    // The first key that has not been read.
+    size_t position = 0;
+    std::vector<Row> rows;
+    std::string values;
     bool has_more = true;
   };
 
@@ -82,17 +98,15 @@ class ViewReader {
     constexpr size_t kPageBytes = size_t{256} << 10U;
     const auto copy = [&](const LockedRow& row) {
       const std::optional<std::string_view> value = value_of(old, row);
-      if (value && *value != kTombstone) {
-        append_text(page.rows, row.key);
-        append_text(page.rows, *value);
-      }
+      if (value && *value != kTombstone) page.add(*value);
       return value.has_value();
     };
     page.rows.clear();
+    page.values.clear();
     KeyRange listed = range;
     page.has_more = tables_.take_keys(listed, limit, page.keys, direction);
-    size_t count = 0;
-    while (count < page.keys.size() && page.rows.size() < kPageBytes &&
+    size_t& count = page.position = 0;
+    while (count < page.keys.size() && page.values.size() < kPageBytes &&
            tables_.with_row(page.keys, count, copy)) {
       ++count;
     }

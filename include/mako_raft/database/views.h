@@ -64,9 +64,9 @@ class Lease {
 class Views {
  public:
   // Passes the writes of one batch to the open views.
-  class Replay {
+  class Recorder {
    public:
-    explicit Replay(Views& views) : views_(views) {}
+    explicit Recorder(Views& views) : views_(views) {}
 
     // See OldRows::note_write. It looks for new views each time, because one may have opened during
     // the batch, and another partition may have overwritten this row since.
@@ -194,8 +194,8 @@ class Views {
   uint64_t announced_ = 0;
   uint64_t freed_ = 0;
   std::atomic<uint64_t> resets_{0};
-  // Counts the changes of `open_`. Replay reads it for each row, so it has its own cache line.
-  alignas(64) std::atomic<uint64_t> changes_{0};
+  // Counts the changes of `open_`. Replay reads it for each row.
+  std::atomic<uint64_t> changes_{0};
 };
 
 }  // namespace detail
