@@ -22,6 +22,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <climits>
 #include <cstdint>
 #include <cstdio>
 #include <iostream>
@@ -171,18 +172,17 @@ std::string read_rows(const View& view, Table& table) {
   return text;
 }
 
-// Each view is read several times within `lifetime`, so that writes and faults overtake it.
-void read_views(const Database& database, Table& table, milliseconds lifetime) {
-  constexpr int kReads = 4;
+// Each view is read several times, so that writes and faults overtake it.
+void read_views(const Database& database, Table& table, int reads, milliseconds pause) {
   while (!database.has_shut_down()) {
     const bool is_stale = random_below(2) == 0;
     const std::string head =
         "view " + to_string(Database::shard()) + ' ' + (is_stale ? "0" : now());
     try {
       const View view(database, is_stale ? Freshness::kStale : Freshness::kLinearizable);
-      for (int round = 0; round < kReads; ++round) {
+      for (int round = 0; round < reads; ++round) {
         record(head + ' ' + to_string(view.timestamp()) + read_rows(view, table));
-        std::this_thread::sleep_for(lifetime / kReads);
+        std::this_thread::sleep_for(pause);
       }
       std::puts("read");
     } catch (const mako_raft::ViewUnavailable& error) {
@@ -217,10 +217,11 @@ int main(int argc, char** argv) {
   for (uint32_t number = 0; number < database->workers(); ++number) {
     threads.emplace_back([&, number] { Writer(*database, tables, number).run(); });
   }
-  for (const int lifetime : {40, 800, 4'000}) {
-    threads.emplace_back(
-        [&, lifetime] { read_views(*database, *rows[Database::shard()], milliseconds(lifetime)); });
-  }
+  Table& own_rows = *rows[Database::shard()];
+  threads.emplace_back([&] { read_views(*database, own_rows, 4, milliseconds(10)); });
+  threads.emplace_back([&] { read_views(*database, own_rows, 8, milliseconds(200)); });
+  // These views last until they are ended.
+  threads.emplace_back([&] { read_views(*database, own_rows, INT_MAX, milliseconds(200)); });
   for (std::string line; std::getline(std::cin, line);) is_stopping = line == "stop";
   const std::optional<std::string> failure = database->shut_down();
   for (std::thread& thread : threads) thread.join();

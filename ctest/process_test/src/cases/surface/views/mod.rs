@@ -33,7 +33,7 @@ fn views_equal_a_model_in_a_cluster() {
 fn run(shards: &mut [Terminals]) {
     let records = shards[0].path("records.txt");
     for shard in &mut *shards {
-        shard.set_timeout(Duration::from_secs(60));
+        shard.set_timeout(Duration::from_secs(120));
         shard.set("MAKO_RAFT_ELECTION_MS", 1000);
         shard.set("MAKO_RAFT_BUSY_POLL_US", 0);
         shard.set("MAKO_RAFT_PREFERRED_LEADER", "none");
@@ -54,12 +54,13 @@ fn run(shards: &mut [Terminals]) {
     shards[0][frozen].signal(Signal::CONT);
     await_views(shards);
 
-    // A follower misses a compaction, and loads a snapshot over its open views.
+    // A follower misses a compaction, and loads a snapshot over its open views. Its sockets
+    // buffer a few megabytes of entries, so that takes several compactions.
     let [frozen, saver] = others(leader(&shards[0]));
     let saves = |shard: &Terminals| shard[saver].log().matches("compacted the log").count();
     shards[0][frozen].signal(Signal::STOP);
     let before = saves(&shards[0]);
-    wait::until("compactions", shards[0].timeout(), || saves(&shards[0]) >= before + 3);
+    wait::until("compactions", shards[0].timeout(), || saves(&shards[0]) >= before + 8);
     shards[0][frozen].signal(Signal::CONT);
     shards[0].await_log(frozen, "the view has ended: the replica has replaced its database");
     await_views(shards);
