@@ -122,6 +122,9 @@ impl Growth {
             self.promise(&mut log);
         }
         if let Some(ours) = ours.filter(|ours| ours.shards > self.former_shards()) {
+            if ours.shard >= self.former_shards() {
+                return Err("an added shard needs a backup, and not an archive".to_owned());
+            }
             let opening = self.opening(ours)?;
             // It drops what any restore drops, and seals the epoch of a cluster.
             self.append_control(&Control::Takeover, &mut log);

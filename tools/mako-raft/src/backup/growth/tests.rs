@@ -1,4 +1,4 @@
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use mako_raft::backup::imported_log_start;
 use mako_raft::ids::MemberId;
 use mako_raft::types::lineage::Member;
@@ -33,8 +33,9 @@ fn snapshot(parts: u32) -> Manifest {
 }
 
 fn log(partition: u32, timestamp: u64, length: usize) -> Bytes {
-    let mut writer = ChunkWriter::new(ORIGIN, PartitionId(partition), 0);
-    writer.push_timed(&vec![0; length], timestamp);
+    let (partition, log) = (PartitionId(partition), vec![0; length]);
+    let mut writer = ChunkWriter::for_log(ORIGIN, partition, &log, timestamp, |_| BytesMut::new());
+    writer.push_timed(&log, timestamp);
     writer.seal().bytes
 }
 
@@ -136,6 +137,7 @@ fn an_added_shard_begins_in_the_same_epoch_as_the_others() {
         assert_eq!(opening_in(&added[1]), Some(opening));
     }
 
+    assert!(grown(&single).finish(Some(&place(1, 2))).unwrap_err().contains("added shard"));
     let refusal = |data: &[Bytes], ours| grown(data).log_of_added_shard(&ours).unwrap_err();
     assert!(refusal(&cluster, place(1, 3)).contains("whole backup"));
     let continued = [&cluster[..], &[log(0, 40, 1)]].concat();
