@@ -84,28 +84,72 @@ fn run_into(world: &mut World, activity: Activity) -> Result<MachineId, Violatio
     Ok(busy(world)[0])
 }
 
-/// A save of 1 GB and its transfers take less than this at full speed, and about 9 s when paced.
+/// A save of 1 GB and its transfers take less than this at full speed, and about 20 s when paced.
 const FULL_SPEED_MS: u64 = 1_500;
 
+/// Runs until all replicas have a snapshot, and calls `observe` after each second of production.
+/// Returns the growth of the Raft log since its last checkpoint before the call, in intervals.
+fn finish_snapshot(world: &mut World, mut observe: impl FnMut(&World)) -> Result<f64, Violation> {
+    let log_bytes = |world: &World| world.machines[0].disk().log_bytes();
+    let mut checkpoints = 0;
+    while !all_have_snapshots(world) {
+        let before = log_bytes(world);
+        world.run_ms(1_000 / TIME_SCALE)?;
+        checkpoints += u32::from(log_bytes(world) < before);
+        assert!(checkpoints < 4, "the snapshot does not end");
+        observe(world);
+    }
+    Ok(f64::from(checkpoints)
+        + log_bytes(world) as f64 / world.cx.plan.limits.log_disk_bytes as f64)
+}
+
+fn fetched_bytes(world: &World) -> Vec<u64> {
+    let all = (0..3).flat_map(|machine| status(world, machine).snapshot.progress);
+    all.filter(|it| it.activity == Activity::Fetching).map(|it| it.bytes).collect()
+}
+
+fn delay_disks(world: &mut World, delay_us: u64) {
+    for machine in &mut world.machines {
+        machine.defects.disk_delay_us = delay_us;
+    }
+}
+
 #[test]
-fn peers_fetch_in_turn_without_bursts_and_end_before_the_next_checkpoint() -> Checked {
+fn peers_fetch_in_turn_without_bursts_and_end_shortly_before_the_next_snapshot() -> Checked {
     let mut world = deployed(production(1_000, 76))?;
     run_into(&mut world, Activity::Saving)?;
-    let log_bytes = |world: &World| world.machines[0].disk().log_bytes();
     let mut fetched = 0;
-    while !all_have_snapshots(&world) {
-        let before = log_bytes(&world);
-        world.run_ms(1_000 / TIME_SCALE)?;
-        assert!(log_bytes(&world) >= before, "the next checkpoint has come first");
-        let all = (0..3).flat_map(|machine| status(&world, machine).snapshot.progress);
-        let fetches: Vec<_> = all.filter(|it| it.activity == Activity::Fetching).collect();
+    let intervals = finish_snapshot(&mut world, |world| {
+        let fetches = fetched_bytes(world);
         assert!(fetches.len() <= 1);
-        let bytes = fetches.first().map_or(0, |it| it.bytes);
-        assert!(bytes < fetched + 160 * MB, "from {fetched} to {bytes} bytes");
+        let bytes = fetches.first().copied().unwrap_or(0);
+        assert!(bytes < fetched + 80 * MB, "from {fetched} to {bytes} bytes");
         fetched = bytes;
-    }
-    assert!(log_bytes(&world) > world.cx.plan.limits.log_disk_bytes * 2 / 3);
+    })?;
+    assert!((1.5..2.0).contains(&intervals), "{intervals} intervals");
     assert!(world.count(Count::PacedWrite) > 0);
+    Ok(())
+}
+
+#[test]
+fn a_snapshot_gives_way_to_slow_commits_for_at_most_one_interval() -> Checked {
+    let mut world = deployed(production(2_000, 240))?;
+    run_into(&mut world, Activity::Fetching)?;
+    let mut mb_in_3_s = |delay_us| {
+        delay_disks(&mut world, delay_us);
+        world.run_ms(1_000 / TIME_SCALE)?;
+        let before: u64 = fetched_bytes(&world).iter().sum();
+        world.run_ms(3_000 / TIME_SCALE)?;
+        Ok::<_, Violation>((fetched_bytes(&world).iter().sum::<u64>() - before) / MB)
+    };
+    let [before, slow, after] = [mb_in_3_s(0)?, mb_in_3_s(80_000)?, mb_in_3_s(0)?];
+    assert!(slow < before / 2 && slow < after / 2, "{before}, {slow} and {after} MB");
+
+    let mut world = deployed(production(1_000, 240))?;
+    run_into(&mut world, Activity::Saving)?;
+    delay_disks(&mut world, 80_000);
+    let intervals = finish_snapshot(&mut world, |_| ())?;
+    assert!((2.0..3.1).contains(&intervals), "{intervals} intervals");
     Ok(())
 }
 

@@ -253,9 +253,9 @@ impl Replica {
             is_snapshot_spare: node
                 .is_some_and(|node| self.compactor.is_snapshot_spare(policy, node, entries_after)),
             compaction_need: self.compactor.need(policy, entries_after),
-            checkpoint_progress: self
+            cycle: self
                 .compactor
-                .checkpoint_progress(policy, entries_after)
+                .cycle(policy, entries_after)
                 .filter(|_| !self.judgement.is_damaged()),
             is_short_of_space: self.space_wait().is_some(),
             is_nearly_full: self.compactor.is_nearly_full(),

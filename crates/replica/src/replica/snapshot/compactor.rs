@@ -17,15 +17,15 @@ use crate::replica::output::Write;
 
 use super::compaction::Compaction;
 use super::context::View;
+use super::deadline::Cycle;
 use super::host_files::HostFiles;
 use super::laggards::{Circumstances, Laggard, Retention};
-use super::pacing::WHOLE_INTERVAL;
 use super::policy::Policy;
 
 /// The log is kept for a member that has stopped until it is this many checkpoints behind.
 const CHECKPOINTS_FOR_STOPPED: usize = 3;
 
-/// The log spans up to three distances between checkpoints, so this many leave one to spare.
+/// The log needs three distances between checkpoints, so this many leave one to spare.
 const DISTANCES_PER_DISK: u64 = 4;
 
 pub struct Compactor {
@@ -240,16 +240,14 @@ impl Compactor {
         Some(write)
     }
 
-    /// How close the next checkpoint is. `None` if compaction cannot wait until then: its snapshot
-    /// is overdue, or the disk is filling up.
-    pub fn checkpoint_progress(&self, policy: Policy<'_>, entries_after: LogIndex) -> Option<u64> {
-        let distance = self.distance_bytes(policy).max(1);
-        let growth = self.checkpoints.growth().min(distance);
-        let is_pressing = self.need(policy, entries_after).is_some_and(|index| {
-            self.checkpoints.checkpoints_after(index) > 1
-                || self.has_less_slack_than(distance - growth + distance / 2)
-        });
-        (!is_pressing).then_some(growth.saturating_mul(WHOLE_INTERVAL) / distance)
+    /// `None` if compaction cannot wait: its snapshot is overdue, or the disk would be nearly full at
+    /// the next checkpoint.
+    pub fn cycle(&self, policy: Policy<'_>, entries_after: LogIndex) -> Option<Cycle> {
+        let need = self.need(policy, entries_after);
+        let passed =
+            need.map_or(0, |need| self.checkpoints.checkpoints_after(need).saturating_sub(1));
+        let has_space = |bytes| need.is_none() || !self.has_less_slack_than(bytes);
+        Cycle::new(passed as u64, self.checkpoints.growth(), self.distance_bytes(policy), has_space)
     }
 
     // Compaction.

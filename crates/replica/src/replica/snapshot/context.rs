@@ -13,6 +13,8 @@ use crate::types::snapshot::{
     Job, ReplayProgress, SnapshotId, SnapshotMessage, SnapshotTask, StoreTask,
 };
 
+use super::deadline::Cycle;
+
 /// Peers refuse a message with a reason of more than 4,096 bytes.
 const REASON_CHARS_MAX: usize = 1_000;
 
@@ -97,8 +99,8 @@ pub struct View {
     pub is_snapshot_spare: bool,
     /// Compaction needs a snapshot with at least this index.
     pub compaction_need: Option<LogIndex>,
-    /// The millionths of the way from the last checkpoint to the next. `None` forbids pacing.
-    pub checkpoint_progress: Option<u64>,
+    /// `None` forbids pacing.
+    pub cycle: Option<Cycle>,
     /// The replica takes no logs until it has compacted, or until its followers have.
     pub is_short_of_space: bool,
     /// That will soon be so.

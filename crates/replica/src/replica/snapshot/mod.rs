@@ -11,7 +11,8 @@
 //! - `scheduler.rs`, `saver.rs`: which replica saves, and the save itself
 //! - `transfer/`: sending and fetching
 //! - `relay.rs`: the leader fetches for a peer that cannot reach the source
-//! - `pacing.rs`: how fast a routine snapshot is saved and sent, and which peer fetches first
+//! - `pacing.rs`: how fast a routine snapshot is saved and sent, and which peer fetches first.
+//!   `deadline.rs` says by when it should be stored
 //! - `recovery.rs`: which snapshots may replace the database
 //! - `restart.rs`: whether a restart loads the stored snapshot, or replays the whole Raft log
 //! - `replay_mark.rs`: when a snapshot is due because a restart would replay for too long
@@ -51,6 +52,7 @@ mod compaction;
 mod compactor;
 mod context;
 mod coordinator;
+mod deadline;
 mod doubt;
 mod expected_size;
 mod host_files;

@@ -1,5 +1,5 @@
-//! Spreads a routine snapshot over the time until the next checkpoint, so that it does not compete
-//! with the commits for the disks and the network.
+//! Spreads a routine snapshot over the time until the next is due, so that it does not compete with
+//! the commits for the disks and the network. `deadline.rs` says how much time that is.
 //!
 //! Each replica advertises its [`Leeway`], or none if something waits for a snapshot. The shard
 //! follows the shortest. A rate is always the remaining work divided by the remaining time, so it
@@ -16,7 +16,7 @@
 //! - a rebuild, a backup, a leadership transfer, a check or another command may be waiting;
 //! - a replica leaves or returns during the snapshot, since a rebuild may follow;
 //! - a snapshot is damaged, or a disk would be nearly full at the next checkpoint;
-//! - the next checkpoint comes first, or a replica knows no leader;
+//! - the snapshot is overdue, or a replica knows no leader;
 //! - a discarded scan or a failed save is being repeated;
 //! - the saving replica lags, or has no data directory.
 
@@ -25,20 +25,10 @@ use crate::replica::config::Limits;
 use crate::types::snapshot::{Advert, DraftProgress, Job, Leeway, Pace, StoreTask};
 
 use super::context::{Actions, View};
+use super::deadline::Deadline;
 use super::sources::Sources;
 use super::transfer::sender::RAMP_ROUND_TRIPS;
 
-/// The interval between two checkpoints, in the unit of [`View::checkpoint_progress`].
-pub const WHOLE_INTERVAL: u64 = 1_000_000;
-/// A snapshot is due at every second checkpoint. It should be stored everywhere at this point of
-/// the first interval, so that the Raft log stays shorter than three intervals.
-const TARGET: u64 = WHOLE_INTERVAL * 4 / 5;
-/// Work that is slightly late is spread over this much, instead of ending in a burst.
-const GRACE: u64 = WHOLE_INTERVAL / 32;
-/// The growth of the Raft log is measured over this time.
-const SAMPLE_MS: u64 = 1_000;
-/// The leeway of an idle shard, in which only the minimum rate matters.
-const LEEWAY_MS_MAX: u64 = 86_400_000;
 /// A peer that reaches less than half its rate for this long loses its turn.
 const TURN_MS: u64 = 2_000;
 
@@ -55,11 +45,7 @@ struct Turn {
 pub struct Pacer {
     bytes_per_s_min: Option<u64>,
     bytes_per_s_max: u64,
-    /// The last [`View::checkpoint_progress`], and its gain since the sample began.
-    progress: Option<u64>,
-    gain: u64,
-    sample_start: Time,
-    gain_per_s: u64,
+    deadline: Deadline,
     /// That of the shard. `None` if nothing is paced.
     leeway_ms: Option<u64>,
     /// The number of peers that advertised before this snapshot became due. `None` once that has
@@ -93,21 +79,13 @@ impl Pacer {
 
     /// This replica's leeway, provided that only compaction waits for a snapshot.
     pub fn leeway(&self, fetch: Option<DraftProgress>, view: &View) -> Option<Leeway> {
-        let progress = self.bytes_per_s_min.and(view.checkpoint_progress)?;
-        let left = TARGET.saturating_sub(progress).max(GRACE);
-        let ms = (1_000 * left).checked_div(self.gain_per_s).unwrap_or(LEEWAY_MS_MAX);
-        Some(Leeway { ms: view.compaction_need.map(|_| ms.min(LEEWAY_MS_MAX)), fetch })
+        let cycle = self.bytes_per_s_min.and(view.cycle)?;
+        Some(Leeway { ms: view.compaction_need.map(|_| self.deadline.left_ms(cycle)), fetch })
     }
 
-    /// Measures the growth of the Raft log, and finds the leeway of the shard.
+    /// Finds the leeway of the shard.
     pub fn poll(&mut self, own: Option<Leeway>, sources: &Sources, view: &View) {
-        let before = std::mem::replace(&mut self.progress, view.checkpoint_progress);
-        self.gain += self.progress.zip(before).map_or(0, |(new, old)| new.saturating_sub(old));
-        let elapsed_ms = view.ms_since(self.sample_start);
-        if elapsed_ms >= SAMPLE_MS {
-            self.gain_per_s = (self.gain_per_s + 1_000 * self.gain / elapsed_ms) / 2;
-            (self.gain, self.sample_start) = (0, view.now);
-        }
+        self.deadline.poll(view);
         let all = || sources.all().map(|(_, its)| its.leeway).chain([own]);
         self.leeway_ms = all().filter_map(|it| it?.ms).min();
         let (peers, is_urgent) = (sources.all().count(), all().any(|it| it.is_none()));

@@ -8,8 +8,8 @@ use crate::sim::world::{World, LIVENESS_MS};
 
 const COMPACTED: &str = "logs on disk are compacted";
 
-/// A new log needs two checkpoints, and the snapshot is paced over the distance to the third.
-const DISTANCES: u64 = 3;
+/// A snapshot is due within two checkpoints, and may be paced over the distances to three more.
+const DISTANCES: u64 = 5;
 
 /// A member that has not compacted since the check began.
 struct Late {
