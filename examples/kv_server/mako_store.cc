@@ -172,7 +172,7 @@ class MakoStore : public Store {
   }
 
   // The reads that arrive while one view opens share the next.
-  void read() {
+  void read() try {
     for (std::deque<Read> reads; !(reads = reads_.pop_all()).empty();) {
       try {
         const mako_raft::View view(*database_);
@@ -187,21 +187,25 @@ class MakoStore : public Store {
         }
       });
     }
+  } catch (const std::exception& error) {
+    fail(error.what());
   }
 
-  void work() {
-    try {
-      MakoWorker worker(*database_, tables_);
-      while (const auto job = jobs_.pop()) {
-        (*job)(worker);
-        if (jobs_.is_empty()) worker.flush();
-      }
-    } catch (const std::exception& error) {
-      loop_.post([this, reason = std::string(error.what())] {
-        failure_ = reason;
-        loop_.stop();
-      });
+  void work() try {
+    MakoWorker worker(*database_, tables_);
+    while (const auto job = jobs_.pop()) {
+      (*job)(worker);
+      if (jobs_.is_empty()) worker.flush();
     }
+  } catch (const std::exception& error) {
+    fail(error.what());
+  }
+
+  void fail(std::string reason) {
+    loop_.post([this, reason = std::move(reason)] {
+      failure_ = reason;
+      loop_.stop();
+    });
   }
 
   // The durable transactions of a batch are its first ones, and the others share one outcome.
