@@ -50,8 +50,8 @@ plant(no_announcement_of_an_undo host.h
   "views_.announce(cut);"
   "if (!PLANTED) views_.announce(cut);")
 plant(no_images replay.h
-  "views_.note_write(old, write.row);"
-  "if (!PLANTED) views_.note_write(old, write.row);")
+  "views_.note_write(old, row);"
+  "if (!PLANTED) views_.note_write(old, row);")
 plant(no_late_writes old_rows.h
   "add_image(row, write);"
   "if (!PLANTED) add_image(row, write);")

@@ -124,7 +124,7 @@ void a_batch_notices_a_view_that_opens_meanwhile() {
   Replay slow_partition(replica.host.tables(), replica.host.views());
   replica.host.views().announce(20);
   // This is more than a group.
-  for (int row = 0; row < 100; ++row) slow_partition.add(1, {"a", "2", 20});
+  for (int row = 0; row < 2000; ++row) slow_partition.add(1, {"a", "2", 20});
   const auto view = replica.open();
   replica.replay(30, {{1, "b", "3"}});
   slow_partition.add(1, {"b", "2", 20});

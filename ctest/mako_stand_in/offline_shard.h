@@ -80,7 +80,7 @@ class OfflineShard : public mbta_wrapper {
 
   void put_if_newer(int number, const RowView& row) {
     const RcuScope reading;
-    tables.put_if_newer(number, row, {}, [](const LockedRow&) {});
+    tables.put_if_newer(number, &row, 1, {}, [](const LockedRow&, const RowView&) {});
   }
 
   // Runs `function` in a worker's transaction, with the timestamp 10 * `counter`. Returns whether

@@ -5,10 +5,14 @@
 #include <mako_raft/dbtest/table_names.h>
 #include <malloc.h>
 
+#include <atomic>
+#include <thread>
+
 #include "faulty_edits.h"
 #include "loading.h"
 #include "offline_shard.h"
 #include "purging.h"
+#include "replaying.h"
 
 namespace {
 
@@ -118,16 +122,44 @@ void changes_of_leader_leave_no_versions_behind() {
 void a_version_outlives_its_readers() {
   Database database;
   database.execute(1, "a", "inserted");
-  database.execute(2, "a", "read");
+  // It does not fit into the row's own buffer.
+  const std::string read(100, 'r');
+  database.execute(2, "a", read);
+  for (int epoch = 0; epoch < 4; ++epoch) database.free_versions_up_to(20);
   const int64_t blocks = live_blocks;
   std::optional<RcuScope> reading(std::in_place);
   const std::string_view value = database.value("a");
   database.execute(3, "a", "newer");
   for (int epoch = 0; epoch < 10; ++epoch) database.free_versions_up_to(30);
-  CHECK(value == "read" && live_blocks == blocks + 1);
+  CHECK(value == read && live_blocks == blocks);
   reading.reset();
   for (int epoch = 0; epoch < 4; ++epoch) database.free_versions_up_to(30);
-  CHECK(live_blocks <= blocks);
+  CHECK(live_blocks == blocks - 1);
+}
+
+// Updates overwrite the row's own buffer, which a reader must never see half written.
+void a_reader_gets_whole_versions_beside_a_worker() {
+  constexpr size_t kBytes = 20'000;
+  Database database;
+  database.execute(1, "a", std::string(kBytes, 'b'));
+  const char* const own_buffer = database.row("a").bytes();
+  std::atomic<int> reads{0};
+  std::thread reader([&] {
+    const RcuScope reading;
+    StoredRow& row = *Tree(database.table()).find("a");
+    for (std::string value; reads < 20'000;) {
+      const Observation seen = Observation::copy_value(row, value);
+      if (!seen.is_live()) continue;
+      CHECK(value == std::string(kBytes, static_cast<char>('a' + seen.timestamp / 10 % 26)));
+      ++reads;
+    }
+  });
+  for (int64_t counter = 2; reads < 20'000 && counter < 5'000; ++counter) {
+    database.execute(counter, "a", std::string(kBytes, static_cast<char>('a' + counter % 26)));
+  }
+  reader.join();
+  CHECK(database.row("a").bytes() == own_buffer);
+  for (int epoch = 0; epoch < 4; ++epoch) database.free_versions_up_to(UINT64_MAX);
 }
 
 void replay_leaves_the_counter_alone() {
@@ -346,6 +378,7 @@ int main() {
   an_undo_fails_if_the_previous_value_was_too_long_for_a_link();
   changes_of_leader_leave_no_versions_behind();
   a_version_outlives_its_readers();
+  a_reader_gets_whole_versions_beside_a_worker();
   replay_leaves_the_counter_alone();
   a_row_can_outgrow_its_buffer();
   a_scan_finds_a_row_that_has_moved_since_its_key_was_listed();
@@ -359,6 +392,7 @@ int main() {
   only_warehouses_beyond_the_eighteenth_share_tables();
   a_missing_edit_is_named();
   outcomes_are_final_once_the_leadership_has_ended();
+  replaying::run_all();
   purging::run_all();
   faulty_edits::run_all();
   loading::run_all();

@@ -80,8 +80,8 @@ void updates_leave_no_versions_and_no_keys_behind(Worker& worker, Table& table) 
     CHECK(worker.execute([](Txn&) {}));
   };
   for (int round = 0; round < 20; ++round) for_each_row(/*removes=*/false);
-  // Each row has its first version in its own buffer, and the newest beside it.
-  CHECK(eventually([&] { return stand_in::live_blocks == blocks + 2 * kRows; }));
+  // Each row has its newest version in its own buffer.
+  CHECK(eventually([&] { return stand_in::live_blocks == blocks + kRows; }));
   for_each_row(/*removes=*/true);
   CHECK(eventually([&] { return stand_in::live_blocks == blocks; }));
 }

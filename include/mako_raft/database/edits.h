@@ -107,29 +107,30 @@ inline void observe_transactions(mbta_wrapper& database, Edits& edits) {
     database.commit_txn(transaction);
   };
 
-  const auto observe = [&] {
+  const auto stored = [&]() -> StoredRow& {
     const RcuScope reading;
-    return Observation::of(*Tree(table).find(key));
+    return *Tree(table).find(key);
   };
-  const auto note_reclaim = [](StoredRow*, mako::Node* link) {
+  const auto note_reclaim = [](StoredRow* row, mako::Node* link) {
     mako::Node node;
     std::memcpy(&node, static_cast<void*>(link), sizeof node);
-    reclaimed.push_back(node.data);
+    // The row must show the new version already.
+    if (row->data() != node.data) reclaimed.push_back(node.data);
   };
 
   reclaimed.clear();
   edits.declares_reclaim = set_reclaim(note_reclaim, 0);
   run(false);
-  const char* const inserted = observe().newest.bytes();
+  const char* const inserted = stored().data();
   // Mako counts the calls of its own lazyReclaim there.
   const int lazy_reclaims = TThread::counter();
   run(false);
   edits.calls_reclaim = reclaimed.size() == 1 && reclaimed[0] == inserted;
   edits.reclaims_twice = edits.calls_reclaim && TThread::counter() != lazy_reclaims;
 
-  const uint64_t word_before = observe().word;
+  const uint64_t word_before = Observation::word_of(stored());
   run(true);
-  edits.versions_deletes = observe().word != word_before;
+  edits.versions_deletes = Observation::word_of(stored()) != word_before;
   set_reclaim(&Executor::retire_previous_version, 0);
 
   edits.exposes_batch = pending_batch != nullptr;

@@ -346,15 +346,16 @@ class Host : public FailoverHost {
     const uint64_t newest =
         committed.timestamp != 0 ? committed.timestamp : last_timestamp_bits(batch);
     if (committed.timestamp == 0) note_stored(newest);
-    Replay replay(tables_, views_);
+    std::optional<Replay> replay;
+    if (!committed.is_own) replay.emplace(tables_, views_);
     std::vector<std::pair<int, RowView>> deletions;
     for_each_write(batch, newest, [&](int id, const RowView& row) {
       if (row.timestamp > committed.cut) return;
       require_own_table(id);
-      if (!committed.is_own) replay.add(id - id_offset_, row);
+      if (replay) replay->add(id - id_offset_, row);
       if (row.value == kTombstone) deletions.emplace_back(id - id_offset_, row);
     });
-    replay.finish();
+    if (replay) replay->finish();
     for (const auto& [table, row] : deletions) {
       purger_.note_deletion(committed.partition, table, row.key, row.timestamp);
     }

@@ -28,9 +28,7 @@ class LocalTable : public mbta_ordered_index {
   using mbta_ordered_index::mbta_ordered_index;
 
   bool get(void*, lcdf::Str key, std::string& value, size_t) override {
-    const std::optional<Version> newest = read(view_of(key));
-    if (newest) value = newest->value();
-    return newest.has_value();
+    return read(view_of(key), value);
   }
 
   const char* put(void*, lcdf::Str key, const std::string& value) override {
@@ -51,7 +49,7 @@ class LocalTable : public mbta_ordered_index {
       // Mako now validates that the row stays as it is.
       StoredRow* const row = tree_.find(view_of(key));
       if (row == nullptr) conflict();
-      const Observation seen = observe(*row);
+      const Observation seen = unlocked(Observation::of(*row));
       if (seen.state != Observation::State::kValid) return;
       if (!seen.is_live() || tree_.item_of(row).has_flag(TransItem::mdelete_bit)) {
         update(row, view_of(key), value);
@@ -62,7 +60,8 @@ class LocalTable : public mbta_ordered_index {
 
   void remove(void*, lcdf::Str key) override {
     write([&] {
-      read(view_of(key));
+      std::string unused;
+      read(view_of(key), unused);
       StoredRow* const row = Executor::current().reads().find(tree_, view_of(key));
       if (row == nullptr) return;
       item_for_write(row, view_of(key));
@@ -98,9 +97,10 @@ class LocalTable : public mbta_ordered_index {
   // See Worker::peek. It needs a transaction, but adds nothing to its reads.
   template <class Visit>
   void peek(const std::string& from, const Visit& visit) {
+    std::string value;
     tree_.scan(from, Direction::kAscending, [&](std::string_view key, StoredRow* row) {
-      const Observation seen = Observation::of(*row);
-      return visit(key, seen.is_live() ? seen.newest.value() : std::string_view());
+      const bool is_live = Observation::copy_value(*row, value).is_live();
+      return visit(key, is_live ? std::string_view(value) : std::string_view());
     });
   }
 
@@ -127,8 +127,7 @@ class LocalTable : public mbta_ordered_index {
     return key == nullptr || key->empty() ? std::nullopt : std::optional(*key);
   }
 
-  static Observation observe(StoredRow& row) {
-    const Observation seen = Observation::of(row);
+  static Observation unlocked(const Observation& seen) {
     if (seen.state == Observation::State::kLocked) conflict();
     return seen;
   }
@@ -143,35 +142,35 @@ class LocalTable : public mbta_ordered_index {
     }
   }
 
-  std::optional<Version> read(std::string_view key) {
+  // Returns false, and may still change `value`, if the key is absent.
+  bool read(std::string_view key, std::string& value) {
     require_transaction();
-    const auto find_live = [&]() -> std::optional<Version> {
+    const auto find_live = [&] {
       StoredRow* const row = tree_.find(key);
-      if (row == nullptr) return std::nullopt;
-      const Observation seen = observe(*row);
-      if (!seen.is_live()) return std::nullopt;
-      Executor::current().reads().add_row(tree_, key, row, seen.word);
-      return seen.newest;
+      if (row == nullptr) return false;
+      const Observation seen = unlocked(Observation::copy_value(*row, value));
+      if (seen.is_live()) Executor::current().reads().add_row(tree_, key, row, seen.word);
+      return seen.is_live();
     };
-    if (const std::optional<Version> newest = find_live()) return newest;
+    if (find_live()) return true;
     // All workers write the clock, so only this rarer case reads it, and then has to look again.
     const uint64_t clock = latest_timestamp();
-    const std::optional<Version> newest = find_live();
-    if (!newest) Executor::current().reads().add_absence(tree_, key, clock);
-    return newest;
+    if (find_live()) return true;
+    Executor::current().reads().add_absence(tree_, key, clock);
+    return false;
   }
 
   void read_range(ScanRange range, scan_callback& callback, str_arena* strings) {
     require_transaction();
     const uint64_t clock = latest_timestamp();
     std::string own_string;
+    std::string* value = nullptr;
     range.scan(tree_, [&](std::string_view key, StoredRow* row) {
-      const Observation seen = observe(*row);
-      if (!seen.is_live()) return true;
       // A callback may keep a value that is in the caller's arena.
-      std::string& value = strings != nullptr ? *(*strings)() : own_string;
-      value = seen.newest.value();
-      const bool continues = callback.invoke(key.data(), key.size(), value);
+      if (value == nullptr) value = strings != nullptr ? (*strings)() : &own_string;
+      if (!unlocked(Observation::copy_value(*row, *value)).is_live()) return true;
+      const bool continues =
+          callback.invoke(key.data(), key.size(), *std::exchange(value, nullptr));
       require_transaction();
       if (continues) return true;
       range.end = key;

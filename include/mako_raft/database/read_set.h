@@ -96,7 +96,7 @@ class ReadSet {
     if (row == nullptr) return true;
     const Observation seen = Observation::of(*row, /*is_committing=*/true);
     if (seen.state != Observation::State::kValid) return seen.state == Observation::State::kInvalid;
-    return seen.newest.timestamp() <= clock;
+    return seen.timestamp <= clock;
   }
 
   bool is_valid() const {

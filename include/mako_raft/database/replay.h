@@ -24,10 +24,17 @@ class Replay {
   // The row's bytes must stay until `finish`.
   void add(int table, const RowView& row) {
     const Tree tree = tables_.tree(table);
-    const bool follows = size_ > 0 && are_neighbours(group_[size_ - 1], table, row.key);
-    group_[size_++] = {table, row, tables_.erasures(table), follows,
-                       follows ? Tree::Search() : tree.begin_search(row.key)};
+    if (Write* const last = last_writes_[table]; last != nullptr && last->takes(row.key)) {
+      last->rows[last->count++] = row;
+      return;
+    }
     if (size_ == group_.size()) apply_group();
+    Write& write = *(last_writes_[table] = &group_[size_++]);
+    write.table = table;
+    write.erasures = tables_.erasures(table);
+    write.search = tree.begin_search(row.key);
+    write.count = 1;
+    write.rows[0] = row;
   }
 
   // All rows have been written once it returns.
@@ -37,27 +44,25 @@ class Replay {
   }
 
  private:
+  // Neighbouring rows. The search for the first also brings the others' nodes into the cache.
   struct Write {
-    int table;
-    RowView row;
-    uint64_t erasures;
-    // The previous write brings its nodes into the cache, so it has no search.
-    bool follows_neighbour;
-    Tree::Search search;
-  };
+    bool takes(std::string_view key) const {
+      return count < rows.size() && Tables::are_neighbours(rows[0].key, key);
+    }
 
-  // As the lines of an order are.
-  static bool are_neighbours(const Write& previous, int table, std::string_view key) {
-    const std::string_view other = previous.row.key;
-    return previous.table == table && other.size() == key.size() &&
-           other.substr(0, key.size() - 1) == key.substr(0, key.size() - 1);
-  }
+    int table;
+    uint64_t erasures;
+    Tree::Search search;
+    size_t count;
+    std::array<RowView, Tables::kNeighboursMax> rows;
+  };
 
   static void prefetch_row(const Write& write) {
     constexpr size_t kLineBytes = 64;
     constexpr size_t kBytesMax = 512;
     const auto* const row = reinterpret_cast<const char*>(write.search.row());
-    const size_t bytes = std::min(sizeof(StoredRow) + Version::size_of(write.row.value), kBytesMax);
+    const size_t bytes =
+        std::min(sizeof(StoredRow) + Version::size_of(write.rows[0].value), kBytesMax);
     for (size_t at = 0; row != nullptr && at < bytes + kLineBytes; at += kLineBytes) {
       __builtin_prefetch(row + at, /*rw=*/1);
       // GCC removes a function that does nothing but prefetch.
@@ -66,11 +71,9 @@ class Replay {
   }
 
   void search_group() {
-    std::array<Write*, kGroupRows> running;
+    std::array<Write*, kGroupWrites> running;
     size_t count = 0;
-    for (size_t index = 0; index < size_; ++index) {
-      if (!group_[index].search.has_ended()) running[count++] = &group_[index];
-    }
+    for (; count < size_; ++count) running[count] = &group_[count];
     while (count > 0) {
       const size_t round = std::exchange(count, 0);
       for (size_t index = 0; index < round; ++index) {
@@ -83,26 +86,27 @@ class Replay {
 
   void apply_group() {
     search_group();
-    bool is_likely_new = false;
+    const auto note = [this](const LockedRow& old, const RowView& row) {
+      views_.note_write(old, row);
+    };
     for (size_t index = 0; index < size_; ++index) {
       const Write& write = group_[index];
-      if (!write.follows_neighbour) is_likely_new = write.search.row() == nullptr;
-      const Tables::Hint hint = {write.search.row(), write.erasures, is_likely_new};
-      tables_.put_if_newer(write.table, write.row, hint, [&](const LockedRow& old) {
-        is_likely_new = old.stored == nullptr;
-        views_.note_write(old, write.row);
-      });
+      const Tables::Hint hint = {write.search.row(), write.erasures};
+      tables_.put_if_newer(write.table, write.rows.data(), write.count, hint, note);
+      last_writes_[write.table] = nullptr;
     }
     size_ = 0;
   }
 
-  static constexpr size_t kGroupRows = 64;
+  static constexpr size_t kGroupWrites = 64;
 
   Tables& tables_;
   Views::Recorder views_;
   const RcuScope one_for_all_rows_;
-  std::array<Write, kGroupRows> group_;
+  std::array<Write, kGroupWrites> group_;
   size_t size_ = 0;
+  // By table, because a transaction may alternate between tables.
+  std::array<Write*, kLastTable + 1> last_writes_{};
 };
 
 }  // namespace mako_raft::detail

@@ -28,19 +28,12 @@ struct Pin {
 // Any thread may call the methods.
 class RetiredVersions {
  public:
-  // Takes the previous version of `row`. Call it while the row still has that version's length.
+  // Takes the previous version of `row`, as settle_update returns it.
   void add_previous(StoredRow& row, mako::Node* link) {
     mako::Node newest;
     std::memcpy(&newest, static_cast<void*>(link), sizeof newest);
-    if (row.length() > INT16_MAX) {
-      // The link cannot hold this size, so the update cannot be undone.
-      newest.data_size = -1;
-      std::memcpy(static_cast<void*>(link), &newest, sizeof newest);
-    }
-    if (newest.data != Version::own_buffer(row)) {
-      add({newest.data, static_cast<size_t>(row.length())},
-          uint64_t{newest.timestamp} * kTimestampStep);
-    }
+    add(settle_update(row, reinterpret_cast<char*>(link)),
+        uint64_t{newest.timestamp} * kTimestampStep);
   }
 
   // `replaced_at` is the timestamp of the transaction that an undo would have to reach.

@@ -3,6 +3,7 @@
 #define MAKO_RAFT_DATABASE_TABLES_H
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cstdint>
 #include <cstdlib>
@@ -115,39 +116,43 @@ class Tables {
     constexpr size_t kPrefetchDistance = 8;
     __builtin_prefetch(keys.rows_[std::min(position + kPrefetchDistance, keys.size() - 1)].stored);
     const std::string_view key = keys[position];
-    LockedRow row = {stripe_of(keys.table_, key), keys.table_, key, keys.rows_[position].stored};
-    const std::lock_guard<std::mutex> guard(stripes_[row.stripe].mutex);
-    if (erasures_[keys.table_] != keys.erasures_) {
-      const RcuScope reading;
-      row.stored = tree(keys.table_).find(key);
-    }
-    return use(row);
+    const size_t stripe = stripe_of(keys.table_, key);
+    const std::lock_guard<std::mutex> guard(stripes_[stripe].mutex);
+    const Hint hint = {keys.rows_[position].stored, keys.erasures_};
+    return use(LockedRow{stripe, keys.table_, key, find(keys.table_, key, hint)});
   }
 
-  // What replay knows of a row, which saves a search.
+  // The result of an earlier search. It still holds if the table has had no further erasure.
   struct Hint {
-    // Its row, if the table has had no further erasure.
+    // Null proves nothing.
     StoredRow* stored = nullptr;
     uint64_t erasures = 0;
-    bool is_likely_new = false;
   };
 
-  // For replay, which keeps the newest write. Calls `note` with the LockedRow as it was before. It
+  // They differ only in their last byte, as the lines of an order do, and share a lock.
+  static bool are_neighbours(std::string_view key, std::string_view other) {
+    return stem_of(key) == stem_of(other);
+  }
+
+  static constexpr size_t kNeighboursMax = 16;
+
+  // For replay, which keeps the newest write. It takes up to kNeighboursMax neighbours, and a hint
+  // for the first. Calls `note` with the LockedRow as it was before each write, and that write. It
   // needs an RcuScope.
   template <class Note>
-  void put_if_newer(int table, const RowView& row, const Hint& hint, const Note& note) {
-    LockedRow old = {stripe_of(table, row.key), table, row.key, hint.stored};
-    const std::lock_guard<std::mutex> guard(stripes_[old.stripe].mutex);
-    if (hint.is_likely_new) {
-      StoredRow* const created = make_row(row.value, row.timestamp);
-      old.stored = tree(table).insert_if_absent(row.key, created);
-      if (old.stored == nullptr) return note(old);
-      std::free(created);
-    } else if (old.stored == nullptr || erasures_[table] != hint.erasures) {
-      old.stored = tree(table).find(row.key);
+  void put_if_newer(int table, const RowView* rows, size_t count, Hint hint, const Note& note) {
+    const size_t stripe = stripe_of(table, rows[0].key);
+    const std::lock_guard<std::mutex> guard(stripes_[stripe].mutex);
+    const size_t inserted = hint.stored == nullptr ? insert_while_absent(table, rows, count) : 0;
+    for (size_t index = 0; index < count; ++index) {
+      const RowView& row = rows[index];
+      const bool is_new = index < inserted;
+      const LockedRow old = {stripe, table, row.key,
+                             is_new ? nullptr : find(table, row.key, std::exchange(hint, {}))};
+      note(old, row);
+      if (is_new) continue;
+      if (old.stored == nullptr || row.timestamp > Version(*old.stored).timestamp()) put(old, row);
     }
-    note(old);
-    if (old.stored == nullptr || row.timestamp > Version(*old.stored).timestamp()) put(old, row);
   }
 
   // Counts the rows that have left the table, except those of aborted inserts.
@@ -174,7 +179,10 @@ class Tables {
   // The same for many rows, which the table then owns.
   void insert_all(int table, const std::vector<KeyedRow>& rows) {
     const RcuScope reading;
-    tree(table).insert_all(rows);
+    const KeyedRow* const end = rows.data() + rows.size();
+    if (tree(table).insert_all(rows.data(), end) != end) {
+      throw std::runtime_error("a key of table " + std::to_string(table) + " is loaded twice");
+    }
   }
 
   // Leaves no tombstone.
@@ -202,7 +210,7 @@ class Tables {
       const Observation seen = Observation::of(*row.stored);
       if (seen.state == Observation::State::kLocked) return 0;
       if (seen.state == Observation::State::kInvalid || seen.is_live()) return std::nullopt;
-      return seen.newest.timestamp();
+      return seen.timestamp;
     });
   }
 
@@ -214,9 +222,10 @@ class Tables {
       const Observation seen = Observation::of(*stored);
       if (seen.state != Observation::State::kValid)
         return seen.state != Observation::State::kLocked;
-      if (seen.is_live() || seen.newest.timestamp() > floor) return true;
+      if (seen.is_live() || seen.timestamp > floor) return true;
       if (!seen.invalidate(*stored)) return false;
-      if (seen.newest.bytes() != Version::own_buffer(*stored)) retired.add(seen.newest, 0);
+      const Version deletion(*stored);
+      if (deletion.bytes() != Version::own_buffer(*stored)) retired.add(deletion, 0);
       unlink(table, key);
       return true;
     });
@@ -259,11 +268,13 @@ class Tables {
   }
 
  private:
+  static std::string_view stem_of(std::string_view key) { return key.substr(0, key.size() - 1); }
+
   // Neighbours share a lock, so that a thread which walks a table keeps that lock in its cache.
   static size_t stripe_of(int table, std::string_view key) {
     constexpr uint64_t kMultiplier = 0x9e3779b97f4a7c15;
     uint64_t hash = table;
-    const size_t size = key.empty() ? 0 : key.size() - 1;
+    const size_t size = stem_of(key).size();
     size_t at = 0;
     for (uint64_t word = 0; at + sizeof word <= size; at += sizeof word) {
       std::memcpy(&word, key.data() + at, sizeof word);
@@ -271,6 +282,26 @@ class Tables {
     }
     for (; at < size; ++at) hash = hash << 8U ^ hash >> 56U ^ static_cast<unsigned char>(key[at]);
     return ((hash ^ hash >> 32U) * kMultiplier >> 32U) % kStripes;
+  }
+
+  // These three need the lock of their rows.
+
+  StoredRow* find(int table, std::string_view key, const Hint& hint) {
+    if (hint.stored != nullptr && erasures_[table] == hint.erasures) return hint.stored;
+    const RcuScope reading;
+    return tree(table).find(key);
+  }
+
+  // Returns the number of rows that it has inserted.
+  size_t insert_while_absent(int table, const RowView* rows, size_t count) {
+    std::array<KeyedRow, kNeighboursMax> created;
+    for (size_t index = 0; index < count; ++index) {
+      created[index] = {rows[index].key, make_row(rows[index].value, rows[index].timestamp)};
+    }
+    const size_t inserted =
+        tree(table).insert_all(created.data(), created.data() + count) - created.data();
+    for (size_t index = inserted; index < count; ++index) std::free(created[index].row);
+    return inserted;
   }
 
   void put(const LockedRow& old, const RowView& row) {

@@ -6,7 +6,6 @@
 #include <mako.hh>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "descent.h"
 #include "leaf.h"
@@ -76,35 +75,28 @@ class Tree {
     }
   }
 
-  // These four change the tree at once. The caller keeps other threads from inserting or erasing
+  // These three change the tree at once. The caller keeps other threads from inserting or erasing
   // the same key.
 
-  // Returns the leaf that has taken the key.
-  Leaf& insert(std::string_view key, StoredRow* row) const {
+  // Returns the leaf that has taken the key, or null if the key has a row already.
+  Leaf* insert(std::string_view key, StoredRow* row) const {
     NodePool::prepare_insert(key.size());
     Internals::LockingCursor cursor(table(), text_of(key));
-    cursor.find_insert(thread());
-    cursor.value() = row;
-    cursor.finish(1, thread());
-    return *cursor.node();
+    const bool is_new = !cursor.find_insert(thread());
+    if (is_new) cursor.value() = row;
+    cursor.finish(is_new ? 1 : 0, thread());
+    return is_new ? cursor.node() : nullptr;
   }
 
-  // Returns the key's row, and inserts nothing, if it has one.
-  StoredRow* insert_if_absent(std::string_view key, StoredRow* row) const {
-    NodePool::prepare_insert(key.size());
-    Internals::LockingCursor cursor(table(), text_of(key));
-    StoredRow* const present = cursor.find_insert(thread()) ? cursor.value() : nullptr;
-    if (present == nullptr) cursor.value() = row;
-    cursor.finish(present == nullptr ? 1 : 0, thread());
-    return present;
-  }
-
-  // Ascending keys at the end of the table take only one search for each leaf.
-  void insert_all(const std::vector<KeyedRow>& rows) const {
-    const KeyedRow* const end = rows.data() + rows.size();
-    for (const KeyedRow* next = rows.data(); next != end;) {
-      next = append_to_leaf(insert(next->key, next->row), next, end);
+  // Stops at a key that has a row already, and returns it or `end`. Ascending keys at the end of a
+  // layer take only one search for each leaf.
+  const KeyedRow* insert_all(const KeyedRow* next, const KeyedRow* end) const {
+    while (next != end) {
+      Leaf* const leaf = insert(next->key, next->row);
+      if (leaf == nullptr) break;
+      next = next + 1 == end ? end : append_to_leaf(*leaf, next, end);
     }
+    return next;
   }
 
   // The row must exist. Masstree frees it later, but not its versions.

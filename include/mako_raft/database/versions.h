@@ -1,14 +1,18 @@
 // The versions of one of Mako's rows.
 //
-// A version is a value, 32 bits of its timestamp, and a mako::Node. A worker allocates a new
-// version for each update, whose Node has the transaction's counter and links to the previous
-// version. That link is valid only until the watermark has passed the update. The oldest version
-// may be in the row's own buffer. A version that this header writes has no predecessor, so its link
-// holds its timestamp instead.
+// A version is a value, 32 bits of its timestamp, and a mako::Node. A worker creates a new version
+// for each update, whose Node has the transaction's counter and links to the previous version. That
+// link is valid only until the watermark has passed the update. A version that this header writes
+// has no predecessor, so its link holds its timestamp instead.
+//
+// The newest version is in the row's own buffer if it fits, which saves each read a cache miss. The
+// next update overwrites it there, so only an Observation may read it beside workers. Older
+// versions have their own allocations, and never change.
 #ifndef MAKO_RAFT_DATABASE_VERSIONS_H
 #define MAKO_RAFT_DATABASE_VERSIONS_H
 
 #include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <cstring>
@@ -95,22 +99,26 @@ struct Observation {
     return __atomic_load_n(&row.version(), __ATOMIC_ACQUIRE);
   }
 
-  // Unlike Mako, this checks that the address and the length belong together before it uses them.
   // `is_committing`: this thread's own locks do not count.
   static Observation of(StoredRow& row, bool is_committing = false) {
-    for (;;) {
-      const uint64_t word = word_of(row);
-      const bool is_locked = is_committing ? TransactionTid::is_locked_elsewhere(word)
-                                           : TransactionTid::is_locked(word);
-      if (is_locked) return {State::kLocked, word};
-      if ((word & TransactionTid::user_bit) != 0) return {State::kInvalid, word};
-      const Version newest(row);
-      std::atomic_thread_fence(std::memory_order_acquire);
-      if (word_of(row) == word) return {State::kValid, word, newest};
-    }
+    return observe(row, is_committing, [](Version) {});
   }
 
-  bool is_live() const { return state == State::kValid && !newest.is_deletion(); }
+  // Also replaces what follows the first `kept` bytes of `bytes` with the newest version, if the
+  // row is valid.
+  static Observation copy(StoredRow& row, std::string& bytes, size_t kept = 0) {
+    return observe(row, /*is_committing=*/false, [&](Version newest) {
+      bytes.resize(kept);
+      bytes.append(newest.bytes(), newest.size());
+    });
+  }
+
+  // The same, but `value` gets only the value.
+  static Observation copy_value(StoredRow& row, std::string& value) {
+    return observe(row, /*is_committing=*/false, [&](Version newest) { value = newest.value(); });
+  }
+
+  bool is_live() const { return state == State::kValid && !is_deletion; }
 
   // Fails if the row has been locked or changed since. A transaction that writes it then aborts.
   bool invalidate(StoredRow& row) const {
@@ -119,8 +127,32 @@ struct Observation {
 
   State state;
   uint64_t word;
-  // Of a valid row.
-  Version newest = {nullptr, 0};
+  // These two describe the newest version of a valid row.
+  uint64_t timestamp = 0;
+  bool is_deletion = false;
+
+ private:
+  // `read` may get a version that is being overwritten, and is then called again.
+  template <class Read>
+  static Observation observe(StoredRow& row, bool is_committing, const Read& read) {
+    for (;;) {
+      const uint64_t word = word_of(row);
+      const bool is_locked = is_committing ? TransactionTid::is_locked_elsewhere(word)
+                                           : TransactionTid::is_locked(word);
+      if (is_locked) return {State::kLocked, word};
+      if ((word & TransactionTid::user_bit) != 0) return {State::kInvalid, word};
+      const auto is_unchanged = [&] {
+        std::atomic_thread_fence(std::memory_order_acquire);
+        return word_of(row) == word;
+      };
+      const Version newest(row);
+      // Unlike Mako, this checks that the address and the length belong together before using them.
+      if (!is_unchanged()) continue;
+      read(newest);
+      const Observation seen = {State::kValid, word, newest.timestamp(), newest.is_deletion()};
+      if (is_unchanged()) return seen;
+    }
+  }
 };
 
 // The other functions need the row to themselves.
@@ -147,6 +179,28 @@ inline StoredRow* make_row(std::string_view value, uint64_t timestamp) {
   row->set_length(size);
   Version(*row).assign(value, timestamp);
   return row;
+}
+
+// Mako has allocated the newest version, which ends with `link`, and the row still has the length
+// of the previous one. Moves the previous one out of the row's own buffer, and the newest into it.
+// Returns the previous one.
+inline Version settle_update(StoredRow& row, char* link) {
+  mako::Node node;
+  std::memcpy(&node, link, sizeof node);
+  char* const own = Version::own_buffer(row);
+  const auto previous_size = static_cast<size_t>(row.length());
+  if (node.data == own) {
+    node.data = static_cast<char*>(std::memcpy(allocate(previous_size), own, previous_size));
+  }
+  // The link cannot hold this size, so the update cannot be undone.
+  if (previous_size > INT16_MAX) node.data_size = -1;
+  std::memcpy(link, &node, sizeof node);
+  char* const newest = row.data();
+  if (const ptrdiff_t size = link + sizeof node - newest; size <= row.capacity()) {
+    row.modifyData(static_cast<char*>(std::memcpy(own, newest, size)));
+    std::free(newest);
+  }
+  return {node.data, previous_size};
 }
 
 // Replaces all versions.

@@ -28,15 +28,16 @@ class ViewReader {
       : tables_(tables), lease_(lease), timeout_(timeout) {}
 
   std::optional<std::string> get(int table, std::string_view key) {
-    std::optional<std::string> result;
+    std::string value;
+    Found found = Found::kAbsent;
     repeat_while_locked([&](const OldRows& old) {
       return tables_.with_row(table, key, [&](const LockedRow& row) {
-        const std::optional<std::string_view> value = value_of(old, row);
-        if (value && *value != kTombstone) result = *value;
-        return value.has_value();
+        found = append_value(old, row, value);
+        return found != Found::kLocked;
       });
     });
-    return result;
+    if (found == Found::kAbsent) return std::nullopt;
+    return value;
   }
 
   // Calls visit(key, value) until it returns false.
@@ -64,31 +65,38 @@ class ViewReader {
       size_t size;
     };
 
-    // For the key at `position`.
-    void add(std::string_view value) {
-      rows.push_back({position, values.size(), value.size()});
-      values += value;
-    }
-
     KeyList keys;
-    // The first key that has not been read.
-    size_t position = 0;
     std::vector<Row> rows;
     std::string values;
     bool has_more = true;
   };
 
-  // Returns nothing while a transaction has locked the row, and kTombstone if it was absent.
-  static std::optional<std::string_view> value_of(const OldRows& old, const LockedRow& row) {
-    if (row.stored == nullptr) return kTombstone;
-    const Observation seen = Observation::of(*row.stored);
-    if (seen.state == Observation::State::kLocked) return std::nullopt;
-    if (seen.state == Observation::State::kInvalid) return kTombstone;
-    const std::optional<std::string_view> value = old.value_of(row, seen.newest);
-    if (value) return value;
-    throw ViewUnavailable(
-        "a row has changed, and the version that the view needs was not kept; that happens to "
-        "values of more than 32,000 bytes, and just after an adoption");
+  enum class Found { kValue, kAbsent, kLocked };
+
+  // `values` changes only if there is a value.
+  static Found append_value(const OldRows& old, const LockedRow& row, std::string& values) {
+    if (row.stored == nullptr) return Found::kAbsent;
+    const size_t start = values.size();
+    const Observation seen = Observation::copy(*row.stored, values, start);
+    const std::optional<std::string_view> value =
+        seen.state == Observation::State::kValid
+            ? old.value_of(row, Version(&values[start], values.size() - start))
+            : kTombstone;
+    if (!value) {
+      throw ViewUnavailable(
+          "a row has changed, and the version that the view needs was not kept; that happens to "
+          "values of more than 32,000 bytes, and just after an adoption");
+    }
+    if (*value == kTombstone) {
+      values.resize(start);
+      return seen.state == Observation::State::kLocked ? Found::kLocked : Found::kAbsent;
+    }
+    if (value->data() == &values[start]) {
+      values.resize(start + value->size());
+    } else {
+      values.replace(start, std::string::npos, *value);
+    }
+    return Found::kValue;
   }
 
   // Replaces `page` with the next rows, and removes them from `range`. Returns false if the first
@@ -96,16 +104,17 @@ class ViewReader {
   bool copy_page(const OldRows& old, KeyRange& range, Direction direction, size_t limit,
                  Page& page) {
     constexpr size_t kPageBytes = size_t{256} << 10U;
+    size_t count = 0;
     const auto copy = [&](const LockedRow& row) {
-      const std::optional<std::string_view> value = value_of(old, row);
-      if (value && *value != kTombstone) page.add(*value);
-      return value.has_value();
+      const size_t start = page.values.size();
+      const Found found = append_value(old, row, page.values);
+      if (found == Found::kValue) page.rows.push_back({count, start, page.values.size() - start});
+      return found != Found::kLocked;
     };
     page.rows.clear();
     page.values.clear();
     KeyRange listed = range;
     page.has_more = tables_.take_keys(listed, limit, page.keys, direction);
-    size_t& count = page.position = 0;
     while (count < page.keys.size() && page.values.size() < kPageBytes &&
            tables_.with_row(page.keys, count, copy)) {
       ++count;
