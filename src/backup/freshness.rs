@@ -1,7 +1,7 @@
 //! Whether a backup is *current*: it has the entries through a commit index that a quorum confirmed
 //! after the backup was requested.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 
@@ -12,9 +12,6 @@ use crate::ids::LogIndex;
 
 /// Long enough for an election. After it, the backup is taken, but is not a success.
 pub const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
-
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// A replica's answer while a backup waits for it.
 pub struct Confirmation {
@@ -64,9 +61,9 @@ impl Freshness {
     /// least [`CONFIRMATION_TIMEOUT`].
     pub fn wait(fetch: Fetch, timeout: Duration) -> Result<Self, SourceError> {
         let request = format!("confirm/{}", number(&mut fetch("confirm")?)?);
-        let (began, mut target) = (Instant::now(), None);
+        let (polling, mut target) = (super::Polling::begin(), None);
         loop {
-            let waited = began.elapsed();
+            let waited = polling.waited();
             let Confirmation { lineage, commit, reach, obstacle } =
                 Confirmation::decode(fetch(&request)?)?;
             // The first answer counts, because other backups move the index on.
@@ -88,7 +85,7 @@ impl Freshness {
                         "no leader with a majority has answered".to_owned(),
                     ));
                 }
-                _ => std::thread::sleep((waited / 4).clamp(PAUSE_MIN, PAUSE_MAX)),
+                _ => polling.pause(),
             }
         }
     }

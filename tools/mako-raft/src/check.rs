@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
+use mako_raft::backup::Polling;
 use mako_raft::shard::report::{CheckVerdict, Compared, Comparison};
 use serde_json::json;
 
@@ -12,7 +13,6 @@ use crate::replicas::{Replicas, Target};
 use crate::status::printable;
 use crate::{ask, Unfinished};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 pub fn run(arguments: &CheckDatabases) -> Result<String, Unfinished> {
@@ -78,15 +78,15 @@ fn compare(target: &Target, timeout: Duration) -> Result<(String, Comparison), U
 /// Repeats the request, which keeps the check alive, until it has a result.
 fn wait(target: &Target, timeout: Duration) -> Result<String, Unfinished> {
     let path = format!("/check/{}", RandomState::new().hash_one(()));
-    let start = Instant::now();
-    let mut last_report = start;
+    let polling = Polling::begin();
+    let mut last_report = Instant::now();
     loop {
         let answer = ask::poll(target.socket(), &path);
         let awaited = match answer.map_err(|why| format!("{}: {why}", target.name()))? {
             Ok(json) => return Ok(json),
             Err(awaited) => awaited,
         };
-        if start.elapsed() >= timeout {
+        if polling.waited() >= timeout {
             return Err(Unfinished::NotYet(format!(
                 "After {} s, the check still waits for {awaited}. It is being cancelled. See \
                  `mako-raft status`, or repeat it with a longer --timeout.",
@@ -97,7 +97,7 @@ fn wait(target: &Target, timeout: Duration) -> Result<String, Unfinished> {
             last_report = Instant::now();
             crate::complain(&format!("waiting for {awaited}"));
         }
-        std::thread::sleep(POLL_INTERVAL);
+        polling.pause();
     }
 }
 

@@ -41,7 +41,10 @@ pub fn load(paths: &[String]) -> Result<Configuration, Unfinished> {
         [path] if !Path::new(path).exists() && !path.to_ascii_lowercase().ends_with("ml") => {
             return Err(Unfinished::Arguments(format!("-f: cannot find {path:?}")));
         }
-        [file] if ClusterFile::is_one(file) => return Err(refuse_cluster_file(file)),
+        [file] => match config::load_shard(paths, &|name| std::env::var_os(name)) {
+            Err(_) if ClusterFile::is_one(file) => return Err(refuse_cluster_file(file)),
+            loaded => loaded,
+        },
         files
             if files.iter().any(|it| ClusterFile::is_one(it) && ClusterFile::read(it).is_ok()) =>
         {

@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
+use mako_raft::backup::Polling;
 use mako_raft::helper::status::human_size;
 use mako_raft::shard::report::{Activity, Report, RequestPhase};
 use mako_raft::shard::verdict::reached;
@@ -14,7 +15,6 @@ use crate::replicas::{Observed, Replicas, Target, Timeout};
 use crate::status::{printable, snapshot_notes};
 use crate::Unfinished;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub fn run(arguments: &Snapshot) -> Result<String, Unfinished> {
@@ -42,8 +42,8 @@ pub fn take(replicas: &Replicas, target: &Target, timeout: Duration) -> Result<(
 /// Polls until the request has ended, and reports progress on standard error.
 fn wait(replicas: &Replicas, target: &Target, timeout: Duration) -> Result<String, Unfinished> {
     let (name, savers) = (target.name(), watch_savers(Observed::new(replicas)));
-    let start = Instant::now();
-    let mut last_report = start;
+    let polling = Polling::begin();
+    let mut last_report = Instant::now();
     loop {
         let status = ask::status_over(target.socket()).map_err(|why| {
             format!("{name} stopped answering before the snapshot was complete: {why}")
@@ -51,7 +51,7 @@ fn wait(replicas: &Replicas, target: &Target, timeout: Duration) -> Result<Strin
         if let Some(outcome) = outcome(name, &status) {
             return Ok(outcome?);
         }
-        if start.elapsed() >= timeout {
+        if polling.waited() >= timeout {
             return Err(Unfinished::NotYet(format!(
                 "The snapshot is not complete after {} s ({name}: {}). The request is still \
                      running; follow it with mako-raft status --watch.",
@@ -68,7 +68,7 @@ fn wait(replicas: &Replicas, target: &Target, timeout: Duration) -> Result<Strin
             // A closed standard error is no reason to stop waiting.
             let _ = writeln!(std::io::stderr(), "{line}");
         }
-        std::thread::sleep(POLL_INTERVAL);
+        polling.pause();
     }
 }
 

@@ -16,8 +16,11 @@ const AT_THE_TOP: &str = "at the top level, without indentation";
 
 /// Whether the two differ only in letter case and in the separators between their words.
 fn is_same(typed: &str, name: &str) -> bool {
-    let letters = |text: &str| text.to_ascii_lowercase().replace(['_', '-'], "");
-    letters(typed) == letters(name)
+    letters(typed).eq(letters(name))
+}
+
+fn letters(text: &str) -> impl Iterator<Item = u8> {
+    text.bytes().filter(|byte| !b"_-".contains(byte)).map(|byte| byte.to_ascii_lowercase())
 }
 
 /// The key of the `raft` section that is meant.

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use mako_raft::backup::{
@@ -169,11 +169,10 @@ impl Replica<'_> {
 
     fn download(&self, backup: &Retained, output: &mut Output) -> Result<Summary, String> {
         // Reading a long Raft log takes time, but a local replica waits for nothing else.
-        let (deadline, is_local) =
-            (Instant::now() + self.timeout, !self.target.socket().is_remote());
+        let (polling, is_local) = (backup::Polling::begin(), !self.target.socket().is_remote());
         loop {
             match backup.known_length()? {
-                0 if is_local || Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
+                0 if is_local || polling.waited() < self.timeout => polling.pause(),
                 0 => return Err("the backup was not prepared in time; raise --timeout".to_owned()),
                 length => {
                     output.set_length(length);

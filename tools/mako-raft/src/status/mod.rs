@@ -6,6 +6,7 @@ mod render;
 
 use std::time::{Duration, Instant};
 
+use mako_raft::backup::Polling;
 use mako_raft::config::topology::Process;
 pub use mako_raft::shard::verdict::printable;
 use mako_raft::shard::verdict::{check_stop, health, leader, Problem};
@@ -18,7 +19,6 @@ pub use render::snapshot_notes;
 use render::{described, document};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
-const WAIT_INTERVAL: Duration = Duration::from_millis(100);
 
 impl From<Problem> for Unfinished {
     fn from(problem: Problem) -> Self {
@@ -125,7 +125,7 @@ fn repeat(
 ) -> Result<String, Unfinished> {
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
     let time_left = || deadline.map(|it| it.saturating_duration_since(Instant::now()));
-    let limit = arguments.timeout;
+    let (limit, polling) = (arguments.timeout, Polling::begin());
     let timeout = || Timeout { base: time_left().unwrap_or(limit), limit };
     loop {
         let Findings { text, conclusion } = look(&timeout);
@@ -142,7 +142,7 @@ fn repeat(
             continue;
         }
         if let Some(left) = time_left().filter(|left| conclusion.is_err() && !left.is_zero()) {
-            std::thread::sleep(left.min(WAIT_INTERVAL));
+            std::thread::sleep(left.min(polling.interval()));
             continue;
         }
         return match conclusion {

@@ -137,6 +137,13 @@ pub(super) struct Header {
 }
 
 impl Header {
+    /// The aligned offsets in `bytes` at which a header may begin. It skips an unused tail quickly.
+    pub fn possible_starts(bytes: &[u8]) -> impl Iterator<Item = usize> {
+        let (words, _) = bytes.as_chunks::<{ ALIGNMENT as usize }>();
+        let marked = words.iter().enumerate().filter(|(_, word)| word[..4] == MAGIC.to_le_bytes());
+        marked.map(|(number, _)| number * ALIGNMENT as usize)
+    }
+
     /// The header at `offset` of the segment with `salt`, or `None` when that is not one.
     pub fn parse(bytes: &[u8], salt: u64, offset: u64) -> Result<Option<Header>, Unknown> {
         let Some(bytes) = bytes.get(..HEADER_BYTES) else { return Ok(None) };

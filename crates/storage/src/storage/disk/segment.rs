@@ -202,7 +202,7 @@ impl<'a> Scanner<'a> {
                 return Ok(None);
             }
             let last = view.len() - HEADER_BYTES;
-            for start in (0..=last).step_by(ALIGNMENT as usize) {
+            for start in Header::possible_starts(&view[..last + ALIGNMENT as usize]) {
                 let at = offset + start as u64;
                 if let Some(header) = segment.parse_header(&view[start..], at)? {
                     return Ok(Some((at, header)));

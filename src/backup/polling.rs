@@ -1,0 +1,31 @@
+//! The pauses of a command that asks a replica again and again.
+
+use std::time::{Duration, Instant};
+
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// Each pause is a quarter of the wait so far, so that a quick operation also returns quickly.
+pub struct Polling(Instant);
+
+impl Polling {
+    /// The wait begins now.
+    pub fn begin() -> Self {
+        Self(Instant::now())
+    }
+
+    /// The time since then.
+    pub fn waited(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    /// The length of the next pause.
+    pub fn interval(&self) -> Duration {
+        (self.waited() / 4).clamp(PAUSE_MIN, PAUSE_MAX)
+    }
+
+    /// Sleeps for that long.
+    pub fn pause(&self) {
+        std::thread::sleep(self.interval());
+    }
+}
