@@ -243,10 +243,11 @@ void everything_that_a_view_keeps_counts_towards_the_limit() {
         }) == 10);
   CHECK(rounds_until_the_limit([](Replica& replica, uint64_t, uint64_t timestamp) {
           replica.execute_durably(timestamp, "0", std::string(10'000, 'y'));
-        }) == 11);
+        }) == 10);
+  // A deleted row keeps both its own buffer and the version that has moved out of it.
   CHECK(rounds_until_the_limit([](Replica& replica, uint64_t round, uint64_t timestamp) {
           replica.execute_durably(timestamp, std::to_string(round), "");
-        }) == 10);
+        }) == 5);
 }
 
 }  // namespace
