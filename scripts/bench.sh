@@ -7,6 +7,7 @@
 #   scripts/bench.sh --stale                lists the saved results that predate a change to the library
 #   scripts/bench.sh --tls                  compares the library's TLS record layer with that of rustls
 #   scripts/bench.sh --service [OPTION]...  measures small logs on a Shard host, its failover under overload, or an archive
+#   scripts/bench.sh --waits [OPTION]...    times backups, restores, a rebuild, single calls and a start, beside baselines
 #   scripts/bench.sh --against COMMIT [OPTION]...
 #                                           compares the work tree with a commit in interleaved runs (options of
 #                                           `mako-raft-bench compare`); fails on a regression. --short screens one cell of each kind
@@ -141,6 +142,18 @@ wan() { # [OPTION]... [CELL]...
   exec "${WAN_DRIVER:-$bench}" wan --programs "$target/wan" --data "$target" "${arguments[@]}"
 }
 
+waits() { # [OPTION]...
+  need_tools python3 c++=g++
+  build_bench . "$target" --bin mako-raft
+  build_library . "$target"
+  mkdir -p "$target/waits"
+  install "$target/release/libmako_raft.so" "$target/waits/libmako_raft.so.0"
+  c++ -std=c++17 -O2 -pthread -Iinclude -o "$target/waits/host" tools/bench_waits/host.cc \
+    include/mako_raft/raft_main_helper.cc "$target/waits/libmako_raft.so.0" "-Wl,--disable-new-dtags,-rpath,\$ORIGIN"
+  exec python3 -B tools/bench_waits/bench_waits.py --host "$target/waits/host" --bench "$bench" \
+    --mako-raft "$target/release/mako-raft" --data "$target" "$@"
+}
+
 case "${1-}" in
   --against) against "${@:2}" ;;
   # The comment at the top of this script.
@@ -148,6 +161,7 @@ case "${1-}" in
   --long) wrong_line "--long was removed; scripts/soak.sh --volume and --kv-endurance check memory use under prolonged load" ;;
   --tls) build_bench . "$target" && exec "$bench" tls "${@:2}" ;;
   --service) build_bench . "$target" --bin mako-raft && exec "$bench" service "${@:2}" ;;
+  --waits) waits "${@:2}" ;;
   --wan) wan "${@:2}" ;;
   --stale) build_bench . "$target" && exec "$bench" stale "${@:2}" ;;
   --report) build_bench . "$target" && exec "$bench" report docs "${@:2}" ;;

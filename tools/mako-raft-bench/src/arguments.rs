@@ -7,7 +7,7 @@ use clap::{Parser, Subcommand};
 use crate::cluster::WatcherOptions;
 use crate::compare::CompareOptions;
 use crate::node::NodeOptions;
-use crate::service::{ReplicaOptions, ServiceOptions};
+use crate::service::{CallsOptions, ReplicaOptions, ServiceOptions};
 use crate::wan::WanOptions;
 
 const AFTER_HELP: &str =
@@ -66,6 +66,9 @@ pub enum Command {
     /// A replica process, driven by lines on its standard input
     #[command(hide = true)]
     Node(NodeOptions),
+    /// The baseline of the calls in `scripts/bench.sh --waits`
+    #[command(hide = true)]
+    Calls(CallsOptions),
     /// A replica process of `service`
     #[command(hide = true)]
     ServiceReplica(ReplicaOptions),

@@ -78,6 +78,9 @@ fn obey(command: Command) -> Result<(), Wrong> {
             env_logger::Builder::from_env(level).format_timestamp_micros().init();
             node::run(&options)?;
         }
+        Command::Calls(options) => {
+            service::run_calls(&options).map_err(|error| error.to_string())?;
+        }
         Command::ServiceReplica(options) => service::run_replica(&options)?,
         Command::Watcher(options) => cluster::run_watcher(&options)?,
     }

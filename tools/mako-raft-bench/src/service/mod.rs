@@ -1,9 +1,10 @@
 //! An ordinary service: three processes with a `Shard` host, one partition and logs of 100 bytes.
 //!
 //! `replica.rs` is one of those processes, and also generates the load while it leads.
-//! `archive.rs` measures an archiver beside them.
+//! `archive.rs` measures an archiver beside them, and `calls.rs` single calls.
 
 mod archive;
+mod calls;
 mod replica;
 
 use std::path::{Path, PathBuf};
@@ -16,6 +17,7 @@ use clap::{value_parser, Args, ValueEnum};
 use crate::clock::now_ns;
 use crate::cluster::{own_program, Cluster, LOOK_EVERY};
 use crate::scratch::Scratch;
+pub use calls::{run as run_calls, CallsOptions};
 pub use replica::{run as run_replica, ReplicaOptions};
 
 /// Without back-pressure, a failover takes nine times as long as the overload has lasted.
