@@ -13,6 +13,7 @@ use cbindgen::{Bindings, Config};
 /// types that they need.
 const SHARD_PREFIXES: &[&str] = &[
     "mako_raft_shard_",
+    "mako_raft_test_",
     "mako_raft_receipt_",
     "mako_raft_cluster_",
     "mako_raft_channel_",

@@ -5,7 +5,7 @@
 #   snapshots/ two hosts that behave like Mako and take snapshots
 #   bursts/    a C host that submits bursts of logs, and what earlier releases did with them
 #   wan/       an emulated wide-area network, and the replicas that the benchmark runs on it
-#   examples/  a library that makes syncs fail, for the tests of examples/table.c
+#   examples/  a library that makes syncs fail, for the tests of examples/table.c, and the tester on service.cc
 #   kv_server/ the tests of examples/kv_server, with Redis clients
 #   surface/   the C ABI from C, the headers, and who is bound when there is a second provider
 #   last_tree/ a replica with the declarations of Mako's last tree in C++
@@ -56,6 +56,11 @@ add_executable(example_service "${MAKO_RAFT_ROOT}/examples/service.cc")
 target_link_libraries(example_service PRIVATE MakoRaft::mako_raft)
 target_compile_features(example_service PRIVATE cxx_std_17)
 mako_raft_strict(example_service)
+add_executable(service_tester examples/service_tester.cc)
+target_link_libraries(service_tester PRIVATE MakoRaft::mako_raft)
+target_compile_features(service_tester PRIVATE cxx_std_17)
+mako_raft_strict(service_tester)
+add_test(NAME examples.the_service_passes_the_tester COMMAND service_tester)
 mako_raft_driver_programs(example_c example_cc example_table example_service failing_sync)
 
 mako_raft_driver_cases(cases pods)
@@ -127,6 +132,9 @@ mako_raft_surface_program(shard_class surface/shard_class.cc MakoRaft::mako_raft
 target_compile_features(shard_class PRIVATE cxx_std_17)
 target_compile_options(shard_class PRIVATE -Wpedantic -Wconversion)
 add_test(NAME surface.shard_class COMMAND shard_class)
+
+mako_raft_surface_program(tester_in_c surface/tester.c MakoRaft::mako_raft)
+add_test(NAME surface.the_tester_finds_a_bug_in_c COMMAND tester_in_c)
 
 mako_raft_surface_program(log_lines surface/log_lines.c MakoRaft::mako_raft)
 add_test(NAME surface.info_and_above_go_to_standard_error COMMAND log_lines)

@@ -106,6 +106,16 @@ bool digest(void*, uint32_t, uint64_t* hash, uint32_t* version) {
   return true;
 }
 
+mako_raft_extended_host callbacks() {
+  mako_raft_extended_host host{};
+  host.base.size = sizeof host;
+  host.base.apply = apply;
+  host.base.save = save;
+  host.base.load = load;
+  host.digest = digest;
+  return host;
+}
+
 struct Request {
   std::string method, key, body;
   bool is_authorized;
@@ -243,12 +253,7 @@ int main(int argc, char** argv) {
     return 1;
   }
 
-  mako_raft_extended_host host{};
-  host.base.size = sizeof host;
-  host.base.apply = apply;
-  host.base.save = save;
-  host.base.load = load;
-  host.digest = digest;
+  mako_raft_extended_host host = callbacks();
   // The shutdown then reports the failure, and the supervisor restarts the process.
   host.replica_failed = [](void*, const char*) {
     if (listener < 0) _exit(1);

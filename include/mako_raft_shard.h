@@ -347,6 +347,22 @@ typedef struct mako_raft_state {
     uint32_t host_format;
 } mako_raft_state;
 
+// Returns a new host that keeps its files, if it has any, in `directory`, or null after an error.
+// The directory is empty, except for a restart. The structure is copied after the call has returned,
+// so it must not be a local variable.
+typedef const struct mako_raft_host *(*mako_raft_new_host_callback)(void *context,
+                                                                    const char *directory);
+
+// A log for mako_raft_test_host.
+typedef struct mako_raft_test_log {
+    // The partition that it is applied to.
+    uint32_t partition;
+    // Its bytes.
+    const char *bytes;
+    // The number of bytes.
+    size_t length;
+} mako_raft_test_log;
+
 // Receives one message of the library, one at a time and in the order in which they were said, on a thread
 // of the library. A sink that blocks holds up nothing else: messages that find no room meanwhile are dropped,
 // and one in their place says how many. Where the system has no thread left for it, it is called on the
@@ -452,6 +468,12 @@ typedef bool (*mako_raft_end_batch_callback)(void *context,
                                              uint64_t slot,
                                              struct mako_raft_output *reason);
 
+// Returns the id that the host's own files hold, or 0 if they have none.
+typedef uint64_t (*mako_raft_files_id_callback)(void *context);
+
+// Stores the id durably in the host's own files. After false, the replica does not start.
+typedef bool (*mako_raft_set_files_id_callback)(void *context, uint64_t id);
+
 // A host with further callbacks. Zero it, set `base.size` to sizeof(mako_raft_extended_host), and
 // pass `&base` to the start.
 typedef struct mako_raft_extended_host {
@@ -490,6 +512,12 @@ typedef struct mako_raft_extended_host {
     // until it has returned. The partition's thread calls it before it sleeps, stops or calls anything
     // else, and at the latest after 1,024 logs, 4 MiB or 50 ms, but not after `try_apply` has failed.
     mako_raft_end_batch_callback end_batch;
+    // For a host with its own files: both this and `set_files_id`, or neither. The start then refuses
+    // files that belong to another data directory.
+    mako_raft_files_id_callback files_id;
+    // Called before any log is applied, if the files are empty or imported. The id is below 2^63, and
+    // `load` must keep it.
+    mako_raft_set_files_id_callback set_files_id;
 } mako_raft_extended_host;
 
 #ifdef __cplusplus
@@ -989,6 +1017,24 @@ mako_raft_status mako_raft_shard_backup(const struct mako_raft_shard *shard,
 // seconds after the failure, and inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
 mako_raft_status mako_raft_shard_force_new_cluster(const struct mako_raft_shard *shard,
                                                    int64_t timeout_ms);
+
+// Tests that a host gives the same results on every replica, whatever that has done before. It needs
+// no shard and no network, and takes a few seconds for a few hundred logs.
+//
+// The logs are applied singly, and then again after a second, in batches, through saves and loads,
+// and through restarts if the host has its own files. Each response and digest must be as in the first
+// run. A host's destructor is called before the next is made.
+//
+// `*is_partial` is true if the host has no digest, so that only its responses were compared.
+// `is_partial` may be null.
+//
+// Errors: MAKO_RAFT_INTERNAL for the first difference or failed callback. mako_raft_last_error() names
+// the log or save, and the likely cause.
+mako_raft_status mako_raft_test_host(mako_raft_new_host_callback new_host,
+                                     void *context,
+                                     const struct mako_raft_test_log *logs,
+                                     size_t log_count,
+                                     bool *is_partial);
 
 // Sends the library's messages to `sink` in place of standard error, from now on; a null `sink`
 // returns to standard error. RUST_LOG filters either way (default: info). May be called at any

@@ -7,6 +7,7 @@
 //! | Begin with | If you |
 //! |---|---|
 //! | [`Shard`] and [`Host`] | write a host in Rust |
+//! | [`test_host`] | want to know that its replicas will agree |
 //! | [`config`] | build a configuration in code or read it from files |
 //! | [`helper`] | want the global functions that Mako's C++ calls |
 //!
@@ -83,6 +84,8 @@ pub use mako_raft_transport::{memory, tls, transport};
 pub use shard::{Applied, Batch, Declarations, Error, Execution, Host, HostError, Log, Pending, Shard, State};
 #[doc(inline)]
 pub use shard::{Cancellation, Channel, ChannelError, Cluster, Digest, ExecutionStart, SaveMode, Worker, WorkerGate};
+#[doc(inline)]
+pub use shard::test_host;
 #[doc(hidden)]
 pub use sys::termination;
 #[doc(inline)]

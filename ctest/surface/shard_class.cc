@@ -3,6 +3,8 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <filesystem>
+#include <fstream>
 #include <future>
 #include <thread>
 
@@ -76,6 +78,66 @@ void results_are_awaited_or_notified() {
   }
   CHECK(survivor->wait().slot == 3);
   CHECK(value.use_count() == 1);
+}
+
+void the_operator_has_methods_too() {
+  char directory[] = "/tmp/mako-raft-shard-class-XXXXXX";
+  CHECK(mkdtemp(directory) != nullptr);
+  const std::filesystem::path root = directory;
+  const auto new_host = [] {
+    const auto value = std::make_shared<std::string>();
+    ShardHost host = register_host(value);
+    host.save = [value](uint32_t, mako_raft::ShardOutput& output) { output.write(*value); };
+    host.load = [value](uint32_t, mako_raft::ShardInput& input) { *value = input.read(100); };
+    host.digest = [value](uint32_t) { return value->size(); };
+    return host;
+  };
+  const std::chrono::seconds timeout(60);
+  const std::string address = members()[0].second;
+  {
+    const Shard first("a", 1, members(), {{"data_dir", root / "a"}}, new_host());
+    first.init(timeout);
+    first.publish("here");
+    await_leadership(first);
+    CHECK(first.submit(0, "blue").wait().is_ok());
+    CHECK(
+        throws(MAKO_RAFT_INVALID, "not a voter", [&] { first.transfer_leadership("b", timeout); }));
+
+    first.add_member("b", address.substr(0, address.size() - 1) + '2', timeout);
+    first.update_member("b", address.substr(0, address.size() - 1) + '3', timeout);
+    std::ofstream(root / "b.yml") << first.members() << "raft: {data_dir: " << root / "b"
+                                  << "}\n";
+    const Shard second("b", {root / "b.yml"}, new_host());
+    first.transfer_leadership("b", timeout);
+    CHECK(second.submit(0, "green").wait().response == "blue");
+
+    const mako_raft::ShardComparison comparison = first.check(timeout);
+    CHECK(comparison.is_equal && comparison.json.find("\"b\"") != std::string::npos);
+    const uint64_t saved = second.snapshot(timeout);
+    CHECK(saved > 0 && second.backup(root / "backup", timeout) >= saved);
+    CHECK(throws(MAKO_RAFT_IO, "backup", [&] { second.backup(root / "backup", timeout); }));
+    second.remove_member("a", timeout);
+    CHECK(second.status().find("\"leader\"") != std::string::npos);
+    CHECK(throws(MAKO_RAFT_INVALID, "not a voter",
+                 [&] { second.transfer_leadership("a", timeout); }));
+  }
+  std::filesystem::remove_all(root);
+}
+
+void the_tester_reports_a_difference_or_a_partial_test() {
+  int hosts = 0;
+  const auto correct = [](const std::string&) {
+    return register_host(std::make_shared<std::string>());
+  };
+  const auto varying = [&](const std::string&) {
+    return register_host(std::make_shared<std::string>(std::to_string(++hosts)));
+  };
+  const auto failing = [](const std::string&) -> ShardHost { throw std::runtime_error("no disk"); };
+  CHECK(mako_raft::test_host(correct, {{0, "blue"}, {0, "green"}}).is_partial);
+  CHECK(throws(MAKO_RAFT_INTERNAL, "logs[0]", [&] {
+    mako_raft::test_host(varying, {{0, "blue"}});
+  }));
+  CHECK(throws(MAKO_RAFT_INTERNAL, "start", [&] { mako_raft::test_host(failing, {{0, "blue"}}); }));
 }
 
 void a_failed_start_releases_the_host() {
@@ -174,6 +236,8 @@ struct StaticObject {
 // NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.
 int main() {
   results_are_awaited_or_notified();
+  the_operator_has_methods_too();
+  the_tester_reports_a_difference_or_a_partial_test();
   a_failed_start_releases_the_host();
   only_an_exception_from_apply_stops_the_replica();
   a_host_with_its_own_files_reports_and_fails();

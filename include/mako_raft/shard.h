@@ -18,6 +18,7 @@
 #include "shard/error.h"
 #include "shard/host.h"
 #include "shard/pending.h"
+#include "shard/tester.h"
 
 namespace mako_raft {
 
@@ -34,6 +35,13 @@ struct ShardState {
   std::map<std::string, std::optional<std::string>> members;
   // The newest format that the host may write.
   uint32_t host_format = 0;
+};
+
+struct ShardComparison {
+  // Every voter was compared, and all agree.
+  bool is_equal = false;
+  // The details, as `mako-raft check --json` prints them.
+  std::string json;
 };
 
 // Any thread may call the methods. Those that return a Pending report errors through it, and the
@@ -131,10 +139,64 @@ class Shard {
     mako_raft_shard_fail(handle_, reason.c_str());
   }
 
+  // The file for a process that has been added or moved, as YAML.
+  std::string members() const { return take_text(mako_raft_shard_members); }
+
+  // The full status, as JSON.
+  std::string status() const { return take_text(mako_raft_shard_status); }
+
+  // The following wait until they are done, on any member. `address` is HOST:PORT.
+
+  void add_member(const std::string& process, const std::string& address,
+                  std::chrono::milliseconds timeout) const {
+    detail::throw_unless_ok(
+        mako_raft_shard_add_member(handle_, process.c_str(), address.c_str(), timeout.count()));
+  }
+
+  void update_member(const std::string& process, const std::string& address,
+                     std::chrono::milliseconds timeout) const {
+    detail::throw_unless_ok(
+        mako_raft_shard_update_member(handle_, process.c_str(), address.c_str(), timeout.count()));
+  }
+
+  void remove_member(const std::string& process, std::chrono::milliseconds timeout) const {
+    detail::throw_unless_ok(
+        mako_raft_shard_remove_member(handle_, process.c_str(), timeout.count()));
+  }
+
+  void transfer_leadership(const std::string& process, std::chrono::milliseconds timeout) const {
+    detail::throw_unless_ok(
+        mako_raft_shard_transfer_leadership(handle_, process.c_str(), timeout.count()));
+  }
+
+  // Returns the index of its last entry.
+  uint64_t snapshot(std::chrono::milliseconds timeout) const {
+    uint64_t index = 0;
+    detail::throw_unless_ok(mako_raft_shard_snapshot(handle_, timeout.count(), &index));
+    return index;
+  }
+
+  // Returns the index of its last entry. After MAKO_RAFT_UNAVAILABLE the file exists, but may be
+  // stale.
+  uint64_t backup(const std::string& path, std::chrono::milliseconds timeout) const {
+    uint64_t index = 0;
+    detail::throw_unless_ok(mako_raft_shard_backup(handle_, path.c_str(), timeout.count(), &index));
+    return index;
+  }
+
+  // Compares the digests of all replicas. A difference is a result, and not an exception.
+  [[nodiscard]] ShardComparison check(std::chrono::milliseconds timeout) const {
+    ShardComparison result;
+    result.json = take_text([&](const mako_raft_shard* shard, char** json) {
+      return mako_raft_shard_check(shard, timeout.count(), &result.is_equal, json);
+    });
+    return result;
+  }
+
   // Unlike the destructor, it reports if the replica had stopped itself.
   void shutdown() const { detail::throw_unless_ok(mako_raft_shard_shutdown(handle_)); }
 
-  // For the other C functions, such as mako_raft_shard_backup.
+  // For the other C functions, such as mako_raft_shard_force_new_cluster.
   const mako_raft_shard* handle() const noexcept { return handle_; }
 
  private:
@@ -146,6 +208,13 @@ class Shard {
     std::vector<mako_raft_pair> borrowed;
     for (const auto& [name, value] : pairs) borrowed.push_back({name.c_str(), value.c_str()});
     return borrowed;
+  }
+
+  std::string take_text(
+      const std::function<mako_raft_status(const mako_raft_shard*, char**)>& function) const {
+    char* raw = nullptr;
+    detail::throw_unless_ok(function(handle_, &raw));
+    return std::unique_ptr<char, void (*)(char*)>(raw, mako_raft_text_free).get();
   }
 
   template <class Function, class... Arguments>

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{self, BufReader, Read};
 use std::ops::Range;
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
 
@@ -80,6 +81,12 @@ impl Adapter {
 
     pub fn snapshot_bytes(&self) -> Arc<AtomicU64> {
         self.snapshot_bytes.clone()
+    }
+
+    /// Call it when the data directory is locked, and before any thread runs.
+    pub fn tie_files(&self, data_dir: &Path) -> Result<(), Error> {
+        let has_data = self.links.iter().any(|link| link.persisted.slot() > 0);
+        super::files_id::tie(&*self.host, has_data, data_dir)
     }
 
     /// A load moves the host's files, and an idle partition has no later log to report that with.

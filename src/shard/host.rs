@@ -103,8 +103,8 @@ impl Batch<'_> {
 ///
 /// # Example
 ///
-/// A register that keeps the last log, and answers with the one before. A host can be tested without
-/// a shard.
+/// A register that keeps the last log, and answers with the one before. [`crate::test_host`] tests
+/// such a host without a shard.
 ///
 /// ```
 /// use std::io::{self, Read, Write};
@@ -131,12 +131,8 @@ impl Batch<'_> {
 ///     }
 /// }
 ///
-/// let (original, copy, mut snapshot) = (Register::default(), Register::default(), Vec::new());
-/// original.apply(Log::new(0, 1, b"blue"));
-/// original.save(0, &mut snapshot)?;
-/// copy.load(0, &mut snapshot.as_slice())?;
-/// assert_eq!(copy.apply(Log::new(0, 2, b"green")), b"blue");
-/// # Ok::<(), io::Error>(())
+/// mako_raft::test_host(|_| Ok(Register::default()), &[(0, "blue"), (0, "green"), (0, "red")])?;
+/// # Ok::<(), mako_raft::shard::HostFault>(())
 /// ```
 pub trait Host: Send + Sync + 'static {
     /// Applies a committed log. The result goes to the submitter if the log is this replica's own.
@@ -234,6 +230,22 @@ pub trait Host: Send + Sync + 'static {
     /// must therefore restore the slot together with the data.
     fn persisted(&self, _partition: u32) -> u64 {
         0
+    }
+
+    /// For a host with its own files: the id that [`Host::set_files_id`] has stored in them, or 0 if
+    /// they have none. The start then refuses files that belong to another data directory. The
+    /// default, `None`, leaves that to the operator.
+    fn files_id(&self) -> Option<u64> {
+        None
+    }
+
+    /// Stores the id durably beside the slots. It is called before any log is applied, if the files
+    /// are empty or imported. The id is below 2^63, and `load` must keep it.
+    ///
+    /// # Errors
+    /// The replica then does not start.
+    fn set_files_id(&self, _id: u64) -> Result<(), HostError> {
+        Err("the host does not implement Host::set_files_id".into())
     }
 
     /// Asked once, at the start.

@@ -79,7 +79,7 @@ impl Launch {
         let state = Arc::new(StateWatch::new(prepared.live.clone()));
         let adapter = Arc::new(Adapter::new(host, partitions, state.clone()));
         let launch = Self::new(state, &adapter, prepared.cluster());
-        let (replica, threads) = Lifecycle::bind(&mut prepared, adapter)?;
+        let (replica, threads) = bind_host(&mut prepared, adapter)?;
         Ok((Self { replica: replica.into(), ..launch }, Unstarted { threads, successor: None }))
     }
 
@@ -162,7 +162,7 @@ impl Launch {
     fn replace_stand_in(&self, successor: Successor) -> Result<(), Error> {
         let Successor { search, reserved, adapter } = successor;
         let mut prepared = reserved.prepare(search.wait(|| self.is_cancelled())?)?;
-        let (replica, threads) = Lifecycle::bind(&mut prepared, adapter)?;
+        let (replica, threads) = bind_host(&mut prepared, adapter)?;
         // The replica takes over the status port and the control socket.
         search.stand_in().close_endpoint();
         let refusals = self.refusals.lock();
@@ -330,6 +330,17 @@ impl Launch {
     fn lifecycles(&self) -> impl Iterator<Item = &Arc<Lifecycle>> {
         self.stand_in.iter().chain(self.replica.get())
     }
+}
+
+fn bind_host(
+    prepared: &mut Prepared,
+    adapter: Arc<Adapter>,
+) -> Result<(Arc<Lifecycle>, Threads), Error> {
+    let (replica, threads) = Lifecycle::bind(prepared, adapter.clone())?;
+    if let Some(data_dir) = &replica.instance().runtime.data_dir {
+        adapter.tie_files(data_dir)?;
+    }
+    Ok((replica, threads))
 }
 
 impl Deref for Launch {

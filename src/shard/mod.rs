@@ -3,6 +3,8 @@
 // - `handle.rs`: `Shard`, and everything that a host can ask of it. Read this first
 // - `host.rs`, `adapter.rs`: the trait that the host implements, and its connection to the runtime
 // - `saver.rs`: calls the host to save, on an apply worker or beside it
+// - `own_files.rs`, `files_id.rs`: the slots of a host's own files, and their tie to the data directory
+// - `tester/`: runs a host without a shard, to find what would make its replicas differ
 // - `pending.rs`, `receipts.rs`, `state.rs`: results that arrive later
 // - `instance.rs`, `lifecycle.rs`: what a running replica consists of, and how it starts and ends
 // - `search.rs`: how a process that its files do not list finds itself in the member table
@@ -23,6 +25,8 @@ pub mod certificates;
 #[doc(hidden)]
 pub mod commands;
 mod error;
+#[doc(hidden)]
+pub mod files_id;
 mod handle;
 mod host;
 mod instance;
@@ -45,6 +49,7 @@ mod search;
 mod state;
 #[doc(hidden)]
 pub mod status;
+mod tester;
 mod usable_memory;
 #[doc(hidden)]
 pub mod verdict;
@@ -71,6 +76,7 @@ pub use pending::Pending;
 pub use receipts::Applied;
 pub use report::Report;
 pub use state::State;
+pub use tester::{test_host, Coverage, HostFault, Stage};
 
 pub(crate) use commands::unanswered;
 pub(crate) use instance::{check_start, Instance, Prepared};

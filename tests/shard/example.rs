@@ -111,3 +111,11 @@ fn the_snapshots_and_logs_of_version_0_2_0_are_read() {
     assert_eq!(apply(&store, "ann 1 set colour red"), r#"ok, was "dark blue""#);
     assert_eq!(apply(&store, "ann 2 set tools none"), r#"ok, was "1 set of keys""#);
 }
+
+#[test]
+fn the_store_passes_the_tester() {
+    let requests =
+        ["a 1 set k v w", "b 1 append k x", "a 1 set k y", "a 2 append l z", "a 1 set k v", "?"];
+    let logs = requests.map(|request| (0, format!("{request}\n")));
+    mako_raft::test_host(|_| Ok(kv::Store::default()), &logs).unwrap();
+}

@@ -31,5 +31,6 @@ mod several_groups;
 mod snapshot_requests;
 mod state;
 mod submission;
+mod tester;
 mod two_shards;
 mod watermark;

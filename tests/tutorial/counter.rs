@@ -70,3 +70,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let name = std::env::args().nth(1).ok_or("usage: counter a|b|c")?;
     serve(&name, ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"])
 }
+
+#[test]
+fn every_replica_gets_the_same_total() {
+    let logs = [(0, "5"), (0, "five"), (0, "-2"), (0, "40")];
+    println!("{}", mako_raft::test_host(|_| Ok(Counter::default()), &logs).unwrap());
+}

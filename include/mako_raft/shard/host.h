@@ -71,7 +71,15 @@ struct ShardHost {
 
   // Completes the logs that were applied since the last call. An exception stops the replica.
   std::function<void(uint32_t partition, uint64_t slot)> end_batch{};
+
+  // The first must not throw. An exception from the second fails the start.
+  std::function<uint64_t()> files_id{};
+  std::function<void(uint64_t id)> set_files_id{};
 };
+
+namespace detail {
+class HostFactory;
+}
 
 // The last argument of Shard's constructors: a ShardHost, or the C structure, which can also
 // describe a host that executes before it submits.
@@ -93,10 +101,13 @@ class AnyHost {
     if (owned_->leadership_changed) raw_.base.leadership_changed = leadership_changed;
     if (owned_->replica_failed) raw_.replica_failed = replica_failed;
     if (owned_->persisted) raw_.persisted = persisted;
+    if (owned_->files_id) raw_.files_id = files_id;
+    if (owned_->set_files_id) raw_.set_files_id = set_files_id;
   }
 
  private:
   friend class Shard;
+  friend class detail::HostFactory;
 
   // The library destroys the context from now on, even if the start fails.
   const mako_raft_host* release() noexcept {
@@ -195,6 +206,12 @@ class AnyHost {
 
   static uint64_t persisted(void* context, uint32_t partition) noexcept {
     return of(context).persisted(partition);
+  }
+
+  static uint64_t files_id(void* context) noexcept { return of(context).files_id(); }
+
+  static bool set_files_id(void* context, uint64_t id) noexcept {
+    return attempt("set_files_id", [&] { of(context).set_files_id(id); });
   }
 
   std::unique_ptr<ShardHost> owned_;

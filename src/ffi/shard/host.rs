@@ -80,6 +80,13 @@ pub type mako_raft_end_batch_callback = Option<
 pub type mako_raft_persisted_callback =
     Option<unsafe extern "C" fn(context: *mut c_void, partition: u32) -> u64>;
 
+/// Returns the id that the host's own files hold, or 0 if they have none.
+pub type mako_raft_files_id_callback = Option<unsafe extern "C" fn(context: *mut c_void) -> u64>;
+
+/// Stores the id durably in the host's own files. After false, the replica does not start.
+pub type mako_raft_set_files_id_callback =
+    Option<unsafe extern "C" fn(context: *mut c_void, id: u64) -> bool>;
+
 /// Begins a save of a partition, while no log of any partition is applied. One call of `save` follows
 /// every call that returns true, even if the save has been cancelled meanwhile.
 pub type mako_raft_capture_callback =
@@ -177,10 +184,20 @@ pub struct mako_raft_extended_host {
     /// until it has returned. The partition's thread calls it before it sleeps, stops or calls anything
     /// else, and at the latest after 1,024 logs, 4 MiB or 50 ms, but not after `try_apply` has failed.
     pub end_batch: mako_raft_end_batch_callback,
+    /// For a host with its own files: both this and `set_files_id`, or neither. The start then refuses
+    /// files that belong to another data directory.
+    pub files_id: mako_raft_files_id_callback,
+    /// Called before any log is applied, if the files are empty or imported. The id is below 2^63, and
+    /// `load` must keep it.
+    pub set_files_id: mako_raft_set_files_id_callback,
 }
 
-/// The values that `host.size` may have.
-const HOST_SIZES: [usize; 2] = [size_of::<mako_raft_host>(), size_of::<mako_raft_extended_host>()];
+/// The values that `host.size` may have. The last is that of release 0.7.0.
+const HOST_SIZES: [usize; 3] = [
+    size_of::<mako_raft_host>(),
+    size_of::<mako_raft_extended_host>(),
+    offset_of!(mako_raft_extended_host, files_id),
+];
 
 /// The callbacks of a [`mako_raft_host`], with its context.
 pub(super) struct ForeignHost {
@@ -196,13 +213,15 @@ pub(super) struct ForeignHost {
     persisted: mako_raft_persisted_callback,
     capture: mako_raft_capture_callback,
     end_batch: mako_raft_end_batch_callback,
+    files_id: mako_raft_files_id_callback,
+    set_files_id: mako_raft_set_files_id_callback,
     save_mode: SaveMode,
     digest: DigestFunction,
     execution: Execution,
     declarations: Declarations,
     failover: Option<failover::Callbacks>,
     /// For each callback above, whether it has returned once.
-    has_returned: [AtomicBool; 11],
+    has_returned: [AtomicBool; 13],
 }
 
 impl ForeignHost {
@@ -232,6 +251,8 @@ impl ForeignHost {
             timestamp_limit,
             unreported_timestamp_limit,
             end_batch,
+            files_id,
+            set_files_id,
         } = unsafe {
             copy.as_mut_ptr().cast::<u8>().copy_from_nonoverlapping(host.cast(), length);
             copy.assume_init()
@@ -253,6 +274,11 @@ impl ForeignHost {
         if undo.is_some() && failover.is_none() {
             return Err(Error::Invalid("host.undo needs host.failover".to_owned()));
         }
+        if files_id.is_some() != set_files_id.is_some() {
+            let text =
+                "only one of host.files_id and host.set_files_id is null; give both or neither";
+            return Err(Error::Invalid(text.to_owned()));
+        }
         let limits = (timestamp_limit, unreported_timestamp_limit);
         Ok(Self {
             context,
@@ -267,6 +293,8 @@ impl ForeignHost {
             persisted,
             capture,
             end_batch,
+            files_id,
+            set_files_id,
             save_mode: checked_save_mode(save_mode, host.save.is_some(), capture.is_some())?,
             digest: DigestFunction::new(digest),
             declarations: declarations_of(format, limits, failover.is_some())?,
@@ -456,6 +484,17 @@ impl Host for ForeignHost {
 
     fn persisted(&self, partition: u32) -> u64 {
         self.call(8, self.persisted, |ask, context| unsafe { ask(context, partition) }).unwrap_or(0)
+    }
+
+    fn files_id(&self) -> Option<u64> {
+        self.call(11, self.files_id, |ask, context| unsafe { ask(context) })
+    }
+
+    fn set_files_id(&self, id: u64) -> Result<(), HostError> {
+        match self.call(12, self.set_files_id, |set, context| unsafe { set(context, id) }) {
+            Some(true) => Ok(()),
+            _ => Err("set_files_id returned false".into()),
+        }
     }
 
     fn execution(&self) -> Execution {

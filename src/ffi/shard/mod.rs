@@ -7,6 +7,7 @@
 //! - `receipt.rs`: results that arrive later, and their notifications
 //! - `state.rs`: the state, its changes, and what the members publish and declare
 //! - `administration.rs`: status, leadership, members and snapshots
+//! - `tester.rs`: the tester for hosts
 //! - `registry.rs`: the open handles, which `exit()` and `fork()` must know about
 
 // The header keeps this order.
@@ -20,6 +21,7 @@ pub mod state;
 
 pub mod administration;
 pub(super) mod registry;
+pub mod tester;
 
 use std::time::Duration;
 

@@ -51,3 +51,10 @@ impl Replica {
         self.host.ids(partition)
     }
 }
+
+#[test]
+fn the_journal_passes_the_tester_with_several_partitions() {
+    let logs = Vec::from_iter((0..12).map(|id| (id as u32 % 3, host::log(id, 8))));
+    let open = |directory: &Path| Ok(Journal::open(&directory.join("redb"), Options::default()));
+    assert!(mako_raft::test_host(open, &logs).unwrap().has_own_files);
+}

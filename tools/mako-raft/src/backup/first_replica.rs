@@ -85,6 +85,12 @@ impl FirstReplica {
         Staging::create(&self.data_dir, self.options.group)
     }
 
+    /// Files that a host has kept from the old shard would hide the restored data.
+    pub fn refuse_old_files(&self) -> Result<(), String> {
+        mako_raft::shard::files_id::renew(&self.data_dir)
+            .map_err(|error| format!("cannot write to {}: {error}", self.data_dir.display()))
+    }
+
     /// Tells the operator how to start the shard. `files` names anything else that replicas keep.
     pub fn next_steps(&self, files: &str) -> String {
         let (name, place) = (&self.name, self.data_dir.display());

@@ -69,6 +69,7 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         check_place(theirs, ours, arguments, is_added).map_err(in_backup)?;
     }
     staging.commit()?;
+    first.refuse_old_files()?;
 
     // An archive or a directory has no single age.
     let summary = if is_one_file {
@@ -76,7 +77,7 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     } else {
         super::describe_state(&summary, "")
     };
-    let verb = if is_added { "Created an empty shard that joins" } else { "Restored" };
+    let verb = if is_added { "Created an empty shard for the cluster in" } else { "Restored" };
     Ok(format!("{verb} {summary}.\n{note}{}", first.next_steps("")))
 }
 
