@@ -62,7 +62,8 @@ smoke_tests='
   kv_server.(another_user_|another_machine_|a_fast_leader_) kv_server kv_fast_clock
   kv_server.(a_database_that_outgrows_|a_leader_with_a_frozen_disk_) kv_server
   mako_kv_server.(redis_cli_|a_follower_answers_reads_|nothing_is_executed_after_a_redirect) mako_kv_server
-  sqlite_service.(an_existing_database_|sql_has_the_same_) sqlite_service
+  sqlite_service.(an_existing_database_|sql_has_the_same_|files_that_do_not_belong_|difficult_sql_passes_) sqlite_service sqlite_tester
+  surface.the_tester_finds_ tester_in_c
   examples.three_replicas_and_one_is_killed_c$ example_c
   cluster.(steady|mako_model|kill_the_leader_under_load|learner|bad_input|bad_files)$ node own_names
   cluster.(early_logs_of_a_restarted_|nothing_is_committed_after_|a_failed_start_|a_restarted_sole_|an_orderly_run_) node

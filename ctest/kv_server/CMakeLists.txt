@@ -43,7 +43,11 @@ if(LIBEVENT_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
 
   add_library(kv_fast_clock SHARED fast_clock.c)
 
-  foreach(target kv_fast_clock kv_commands kv_server mako_kv_server kv_fuzz_replay)
+  add_executable(kv_tester kv_tester.cc)
+  target_link_libraries(kv_tester PRIVATE kv_commands MakoRaft::mako_raft)
+  add_test(NAME kv_server.its_database_passes_the_tester COMMAND kv_tester)
+
+  foreach(target kv_fast_clock kv_commands kv_server mako_kv_server kv_fuzz_replay kv_tester)
     mako_raft_strict(${target})
   endforeach()
 
@@ -75,17 +79,19 @@ if(SQLite3_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
   set(example "${MAKO_RAFT_ROOT}/examples/sqlite")
   add_executable(sqlite_service "${example}/main.cc")
   # One commits after each log, and the other never reports its files.
-  mako_raft_plant(unbatched.cc "${example}/main.cc" "host.end_batch = [this]"
-    "host.apply = [this, apply = host.apply](const mako_raft_committed_log& log) { \
-       return std::get<0>(std::tuple{apply(log), (database_.commit(log.slot, report_), 0)})$<SEMICOLON> }$<SEMICOLON> \
-     std::ignore = [this]")
+  mako_raft_plant(unbatched.cc "${example}/main.cc" "return host$<SEMICOLON>"
+    "host.apply = [apply = host.apply, end = host.end_batch](const mako_raft_committed_log& log) { \
+       return std::get<0>(std::tuple{apply(log), (end(0, log.slot), 0)})$<SEMICOLON> }$<SEMICOLON> \
+     host.end_batch = nullptr$<SEMICOLON> return host$<SEMICOLON>")
   mako_raft_plant(silent.cc "${example}/main.cc" "shard_.set_persisted(0, slot)" "std::ignore = slot")
   foreach(kind unbatched silent)
     add_executable(sqlite_${kind} ${kind}.cc)
     string(TOUPPER ${kind} name)
     list(APPEND environment "SQLITE_${name}=$<TARGET_FILE:sqlite_${kind}>")
   endforeach()
-  foreach(target sqlite_service sqlite_unbatched sqlite_silent)
+  add_executable(sqlite_tester sqlite_tester.cc)
+  list(APPEND environment "SQLITE_TESTER=$<TARGET_FILE:sqlite_tester>")
+  foreach(target sqlite_service sqlite_unbatched sqlite_silent sqlite_tester)
     target_include_directories(${target} PRIVATE "${example}")
     target_link_libraries(${target} PRIVATE MakoRaft::mako_raft SQLite::SQLite3 Threads::Threads)
     target_compile_features(${target} PRIVATE cxx_std_17)

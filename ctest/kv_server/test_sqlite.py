@@ -1,11 +1,15 @@
 """examples/sqlite, as a host with its own files."""
 
+import json
 import os
 import random
+import shutil
 import signal
+import sqlite3
+import subprocess
 import time
 from collections.abc import Callable
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from datetime import UTC, datetime
 
 import pytest
@@ -13,6 +17,7 @@ from fixture.archive import Archive
 from fixture.disks import Disk
 from fixture.processes import CommandError, run, wait_for
 from fixture.sqlite import ACCOUNTS, BALANCE, SqlShard, Tellers, create_bank
+from random_sql import random_sql
 
 
 @pytest.fixture
@@ -109,6 +114,181 @@ def test_sql_has_the_same_effect_on_every_replica(sql_shard):
     assert late.number("SELECT count(*) FROM t") == 12
     assert late.number("SELECT 86400 * (julianday() - max(at)) BETWEEN 0 AND 300 FROM t") == 1
     shard.command("check")
+
+
+def create_file(path, script):
+    with closing(sqlite3.connect(path)) as database:
+        database.executescript(script)
+
+
+def answers_in_the_tester(program, lines, *file):
+    result = subprocess.run(
+        [program("SQLITE_TESTER"), *file],
+        input="\n".join(lines).encode(errors="surrogateescape"),
+        capture_output=True,
+        check=False,
+    )
+    assert result.returncode == 0, result.stderr.decode()
+    return [json.loads(line) for line in result.stdout.decode().split("\n")[:-1]]
+
+
+FULL_TEXT = """
+    CREATE TABLE notes(body);
+    CREATE VIRTUAL TABLE words USING fts5(body);
+    CREATE TRIGGER feed AFTER INSERT ON notes BEGIN INSERT INTO words VALUES (new.body); END;
+    CREATE VIRTUAL TABLE stale USING fts4(body, content=notes);
+    INSERT INTO notes VALUES ('first');
+    CREATE TABLE tickets(id INTEGER PRIMARY KEY AUTOINCREMENT);
+    INSERT INTO sqlite_sequence VALUES ('tickets', 9223372036854775807);
+"""
+COUNT_UP = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
+# Each line with its rows, or with a part of its error. With None, the versions of SQLite differ.
+DIFFICULT_SQL = [
+    ("INSERT INTO notes VALUES ('second')", "no such module: fts5"),
+    ("INSERT INTO stale(stale) VALUES ('integrity-check')", "no such module: fts4"),
+    ("DROP TRIGGER feed; INSERT INTO notes VALUES ('second')", []),
+    ("INSERT INTO tickets DEFAULT VALUES", "full"),
+    ("INSERT INTO notes(rowid) VALUES (9223372036854775807), (NULL)", "row id is too large"),
+    ("SELECT value FROM json_each('[7]')", [["7"]]),
+    ("SELECT x'ff00', CAST(x'ffc3a9' AS TEXT)", [[{"hex": "ff00"}, "\ufffd\xe9"]]),
+    ("CREATE TABLE parents(id INTEGER PRIMARY KEY); CREATE TABLE a(p REFERENCES parents)", []),
+    ("CREATE TABLE b(p REFERENCES parents DEFERRABLE INITIALLY DEFERRED)", []),
+    ("INSERT INTO a VALUES (1)", "FOREIGN KEY"),
+    ("INSERT INTO b VALUES (1)", "FOREIGN KEY"),
+    ("INSERT INTO b VALUES (1); INSERT INTO parents VALUES (1)", []),
+    ("CREATE TABLE c(a, r DEFAULT (random())); INSERT INTO c(a) VALUES (1)", "would differ"),
+    ("INSERT INTO notes VALUES (sqlite_source_id())", "would differ"),
+    ("INSERT INTO notes SELECT count(*) FROM dbstat", "no such table"),
+    ("INSERT INTO notes VALUES (zeroblob(20000000))", "too big"),
+    ("CREATE TABLE copy(slot, id); INSERT INTO copy SELECT * FROM _raft", None),
+    # The order of the rows shows the index, which follows from the statistics in the file.
+    ("CREATE TABLE p(x, y); CREATE INDEX px ON p(x); CREATE INDEX py ON p(y)", []),
+    ("INSERT INTO p VALUES (1, 2), (2, 1); ANALYZE p", []),
+    ("UPDATE sqlite_stat1 SET stat = iif(idx = 'px', '9999 9999', '9999 1')", []),
+    ("SELECT x FROM p WHERE x IN (1, 2) AND y IN (1, 2)", [["2"], ["1"]]),
+    ("UPDATE sqlite_stat1 SET stat = iif(idx = 'py', '9999 9999', '9999 1')", []),
+    ("SELECT x FROM p WHERE x IN (1, 2) AND y IN (1, 2)", [["1"], ["2"]]),
+    ("DELETE FROM notes\0 WHERE 0", "NUL"),
+    ("SELECT count(*) FROM notes", [["2"]]),
+]
+
+
+def check_answer(sql, answer, expected):
+    if isinstance(expected, str):
+        assert expected in answer.get("error", ""), (sql, answer)
+    elif expected is not None:
+        assert answer == {"rows": expected}, sql
+
+
+def test_difficult_sql_passes_the_tester(program, directory):
+    create_file(directory / "a.db", FULL_TEXT)
+    answers = answers_in_the_tester(program, [sql for sql, _ in DIFFICULT_SQL], directory / "a.db")
+    for (sql, expected), answer in zip(DIFFICULT_SQL, answers, strict=True):
+        check_answer(sql, answer, expected)
+
+
+def test_difficult_sql_stops_no_replica_whatever_it_has_done_before(sql_shard):
+    shard = sql_shard()
+    create_file(shard.members[0].database, FULL_TEXT)
+    shard.create_from("import", "--slots", 1)
+    shard.command("check")
+    shard.followers()[0].stop()
+    shard.heal()
+    endless = [
+        (f"INSERT INTO notes {COUNT_UP} SELECT max(i) FROM n", "takes too long"),
+        (f"{COUNT_UP} SELECT zeroblob(100000) FROM n", "longer than 16 MiB"),
+    ]
+    for sql, expected in DIFFICULT_SQL + endless:
+        check_answer(sql, shard.leader().execute(sql), expected)
+    shard.close()
+    shard.heal()
+    assert [it.number("SELECT value FROM json_each('[7]')") for it in shard.members] == [7] * 3
+    assert [it.number("SELECT count(*) FROM notes") for it in shard.members] == [2] * 3
+    shard.command("check")
+
+
+def test_random_sql_passes_the_tester(program, seed):
+    for number in range(int(os.environ.get("SQLITE_SEEDS", "3"))):
+        print(f"SQL seed {seed + number}")
+        answers = answers_in_the_tester(program, random_sql(seed + number, 250))
+        assert 25 < sum("rows" in answer for answer in answers) < 240
+
+
+def test_random_sql_leaves_equal_databases_through_restarts_and_rebuilds(sql_shard, seed):
+    shard, generator = sql_shard(), random.Random(seed)
+    shard.heal()
+    lines = random_sql(seed, 900)
+    for part in range(6):
+        leader, victim = shard.leader(), generator.choice(shard.followers())
+        victim.stop()
+        for line in lines[150 * part : 150 * (part + 1)]:
+            leader.execute(line)
+        if part % 2 == 1:
+            victim.wipe()
+        shard.heal()
+        shard.command("check")
+        generator.choice(shard.members).stop()
+        shard.heal()
+    assert not any("stopped itself" in it.log.read_text() for it in shard.members)
+
+
+def test_a_full_disk_stops_the_replica_instead_of_refusing_the_sql(sql_shard):
+    shard = sql_shard(mebibytes=100)
+    import_bank(shard, 1)
+    fill = f"INSERT INTO documents {COUNT_UP} SELECT zeroblob(1000000) FROM n LIMIT 120"
+    with suppress(ConnectionError):
+        assert shard.leader().execute(fill)["may_commit"]
+    for replica in shard.members:
+        replica.await_failure("disk I/O error")
+
+
+def test_files_that_do_not_belong_to_the_data_directory_are_refused(sql_shard, directory):
+    shard = sql_shard()
+    first, second = shard.members[:2]
+
+    def refusal(replica):
+        start = ["env", f"MAKO_RAFT_DATA_DIR={replica.data}", *replica.command, replica.database]
+        return run(*start, f"{replica.host}:{replica.port}", status=1)
+
+    # The file is filled between the first start and the creation of the shard.
+    first.start()
+    wait_for("the id", (first.data / "FILES_ID").exists)
+    first.stop(signal.SIGTERM)
+    create_bank(first.database, 1)
+    assert "mako-raft import --slots 1`" in refusal(first)
+    shutil.rmtree(first.data)
+    shard.create_from("import", "--slots", 1)
+    shard.command("backup", "-o", directory / "backup")
+    assert [it.stop(signal.SIGTERM) for it in shard.members] == [0, 0, 0]
+    shutil.copy(first.database, directory / "old.db")
+
+    shutil.rmtree(first.data)
+    shard.command("restore", "-P", first.name, "-r", first.data, directory / "backup")
+    assert "do not belong to the data directory" in refusal(first)
+
+    shard.wipe()
+    shard.create_from("restore", directory / "backup")
+    assert "rows" in shard.leader().execute("DELETE FROM accounts")
+    second.stop(signal.SIGTERM)
+    shutil.copy(directory / "old.db", second.database)
+    assert "do not belong to the data directory" in refusal(second)
+    for path in directory.glob(f"{second.name}.db*"):
+        path.unlink()
+    shard.heal()
+    assert second.number("SELECT count(*) FROM accounts") == 0
+
+
+def test_a_file_of_the_last_release_opens_and_one_with_the_highest_row_id_does_not(
+    program, directory
+):
+    old = "CREATE TABLE t(a); INSERT INTO t VALUES (5); CREATE TABLE _raft AS SELECT 9 AS slot"
+    create_file(directory / "old.db", old)
+    assert answers_in_the_tester(program, ["SELECT a FROM t"], directory / "old.db") == [
+        {"rows": [["5"]]}
+    ]
+    create_file(directory / "a.db", f"CREATE TABLE t(a); INSERT INTO t(rowid) VALUES ({2**63 - 1})")
+    with pytest.raises(AssertionError, match="highest possible row id"):
+        answers_in_the_tester(program, ["SELECT 1"], directory / "a.db")
 
 
 def test_an_import_of_300_mb_survives_100_faults(sql_shard, directory, seed):

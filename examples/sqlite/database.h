@@ -8,10 +8,15 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdio>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <functional>
+#include <memory>
 #include <mutex>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "connection.h"
@@ -24,7 +29,7 @@ class Database {
 
   explicit Database(const std::string& path) : path_(std::filesystem::absolute(path)) {
     open();
-    std::filesystem::remove(load_path());
+    remove_loaded_files();
   }
 
   // Every replica runs the SQL with the clock of the one that has accepted it.
@@ -35,14 +40,16 @@ class Database {
   // Adds a log to the open transaction. Its statements take effect together or not at all.
   std::string apply(const std::string& log) {
     const std::lock_guard lock(mutex_);
-    if (!sql_->is_in_transaction()) sql_->run("BEGIN");
+    if (!sql_->is_in_transaction()) begin();
     const Connection::Answer answer = execute(log);
     if (answer.is_ok) {
       batch_.push_back(log);
     } else if (!sql_->is_in_transaction()) {
-      // A conflict clause or a trigger has rolled back the earlier logs too.
-      sql_->run("BEGIN");
-      for (const std::string& earlier : batch_) execute(earlier);
+      // A conflict clause, a trigger or a limit has rolled back the earlier logs too.
+      begin();
+      for (const std::string& earlier : batch_) {
+        if (!execute(earlier).is_ok) throw std::runtime_error("a repeated log has failed");
+      }
     }
     return answer.json;
   }
@@ -50,7 +57,7 @@ class Database {
   // The slot is in the same transaction as the data, so no log is applied twice after a crash.
   void commit(uint64_t slot, const Report& report) {
     const std::lock_guard lock(mutex_);
-    sql_->run("UPDATE _raft SET slot = " + std::to_string(slot) + "; COMMIT");
+    sql_->run(replace_row(slot, id_) + "COMMIT");
     batch_.clear();
     slot_ = slot;
     report(slot_, sql_->file_bytes());
@@ -61,10 +68,46 @@ class Database {
     report(slot_, sql_->file_bytes());
   }
 
+  // The callbacks of a shard's host. `report` is called after each batch.
+  static mako_raft::ShardHost callbacks(const std::shared_ptr<Database>& self, Report report) {
+    mako_raft::ShardHost host;
+    host.apply = [self](const mako_raft_committed_log& log) {
+      return self->apply({log.bytes, log.length});
+    };
+    host.end_batch = [self, report = std::move(report)](uint32_t, uint64_t slot) {
+      self->commit(slot, report);
+    };
+    // Only the start and the partition's thread call these three.
+    host.persisted = [self](uint32_t partition) {
+      if (partition == 0) return self->slot_;
+      std::fputs("the shard's file must have a single partition\n", stderr);
+      std::_Exit(2);
+    };
+    host.files_id = [self] { return self->id_; };
+    host.set_files_id = [self](uint64_t id) {
+      const std::lock_guard lock(self->mutex_);
+      self->sql_->run("BEGIN;" + replace_row(self->slot_, id) + "COMMIT");
+      self->id_ = id;
+    };
+    host.save_mode = MAKO_RAFT_SAVE_CAPTURED;
+    host.capture = [self](uint32_t) { self->capture(); };
+    host.save = [self](uint32_t, mako_raft::ShardOutput& output) { self->save(output); };
+    host.load = [self](uint32_t, mako_raft::ShardInput& input) { self->load(input); };
+    host.digest = [self](uint32_t) { return self->digest(); };
+    host.digest_version = 1;
+    return host;
+  }
+
   std::string read(const std::string& query) {
     const std::lock_guard lock(mutex_);
     if (!sql_) throw std::runtime_error("the database cannot be opened");
     return sql_->answer(query, Connection::now_ms(), Connection::kMayRead).json;
+  }
+
+  // The main file then has everything, so an operator can copy or replace it.
+  void checkpoint() {
+    const std::lock_guard lock(mutex_);
+    if (sql_) sql_->run("PRAGMA wal_checkpoint(TRUNCATE)");
   }
 
   // Later transactions stay in the write-ahead log, so the main file stands still until the end of
@@ -90,13 +133,18 @@ class Database {
     thaw();
   }
 
-  // The rename replaces the data and the slot in one step.
+  // The rename replaces the data and the slot in one step. The file keeps the id of this replica.
   void load(mako_raft::ShardInput& input) {
+    remove_loaded_files();
     std::ofstream file(load_path(), std::ios::binary);
     for (std::string block; !(block = input.read(kBlockBytes)).empty();) file << block;
     file.close();
     if (!file) throw std::runtime_error("cannot write " + load_path().string());
     sync(load_path());
+    {
+      Connection loaded(load_path());
+      loaded.run(replace_row(read_row(loaded).slot, id_) + "PRAGMA wal_checkpoint(TRUNCATE)");
+    }
     const std::lock_guard lock(mutex_);
     // The old write-ahead log must not meet the new file.
     if (sql_) sql_->run("PRAGMA wal_checkpoint(TRUNCATE)");
@@ -109,16 +157,17 @@ class Database {
   // A sum of the rows' hashes depends neither on their order nor on the layout of the file.
   uint64_t digest() {
     const std::lock_guard lock(mutex_);
-    std::vector<std::string> queries{"SELECT name, sql FROM sqlite_schema"};
-    sql_->run("SELECT printf('SELECT * FROM \"%w\"', name) FROM sqlite_schema WHERE type = 'table'",
-              [&](const Connection::Row& row) { queries.emplace_back(*row[0]); });
+    std::vector<std::string> queries = for_each_table(*sql_, "SELECT * FROM \"%w\"");
+    queries.emplace_back("SELECT name, sql FROM sqlite_schema WHERE name != '_raft'");
     uint64_t sum = 0;
     for (const std::string& query : queries) {
-      sql_->run(query, [&](const Connection::Row& row) {
+      sql_->run(query, [&](sqlite3_stmt* row) {
         uint64_t hash = 0xcbf29ce484222325;
-        for (const auto& value : row) {
-          for (const unsigned char byte : value.value_or("")) hash = (hash ^ byte) * 0x100000001b3;
-          hash = (hash ^ (value ? 0x100 : 0x200)) * 0x100000001b3;
+        const auto add = [&](uint64_t number) { hash = (hash ^ number) * 0x100000001b3; };
+        for (const unsigned char byte : query) add(byte);
+        for (int column = 0; column < sqlite3_column_count(row); ++column) {
+          add(0x100 + sqlite3_column_type(row, column));
+          for (const unsigned char byte : bytes_of(row, column)) add(byte);
         }
         sum += hash;
       });
@@ -129,20 +178,76 @@ class Database {
  private:
   static constexpr uint64_t kBlockBytes = 1 << 20;
 
-  // An existing database begins at slot 1, so that an empty replica knows that it lacks something.
+  // The one row of the table _raft.
+  struct Row {
+    uint64_t slot = 0;
+    uint64_t id = 0;
+  };
+
+  // Creates the table, or adds the column that the first version of this program lacked.
+  static Row read_row(Connection& sql) {
+    Row found;
+    bool has_id = false;
+    sql.run("CREATE TABLE IF NOT EXISTS _raft(slot, id); PRAGMA table_info(_raft)",
+            [&](sqlite3_stmt* column) { has_id = bytes_of(column, 1) == "id"; });
+    if (!has_id) sql.run("ALTER TABLE _raft ADD id");
+    sql.run("SELECT slot, id FROM _raft", [&](sqlite3_stmt* row) {
+      found.slot = sqlite3_column_int64(row, 0);
+      found.id = sqlite3_column_int64(row, 1);
+    });
+    return found;
+  }
+
+  static std::string replace_row(uint64_t slot, uint64_t id) {
+    return "DELETE FROM _raft; INSERT INTO _raft VALUES (" + std::to_string(slot) + ", " +
+           std::to_string(id) + ");";
+  }
+
+  // One statement for each ordinary table, whose name replaces the %w.
+  static std::vector<std::string> for_each_table(Connection& sql, const std::string& statement) {
+    std::vector<std::string> statements;
+    sql.run("SELECT printf('" + statement +
+                "', name) FROM sqlite_schema WHERE type = 'table' AND rootpage AND name != '_raft'",
+            [&](sqlite3_stmt* row) { statements.emplace_back(bytes_of(row, 0)); });
+    return statements;
+  }
+
   void open() {
     auto sql = std::make_unique<Connection>(path_);
-    sql->run(
-        "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;"
-        "PRAGMA journal_size_limit = 16777216;"
-        "CREATE TABLE IF NOT EXISTS _raft AS SELECT EXISTS ("
-        "  SELECT 1 FROM sqlite_schema WHERE name != '_raft') AS slot;"
-        "PRAGMA wal_checkpoint(TRUNCATE)");
+    sql->run("PRAGMA journal_mode = WAL; PRAGMA journal_size_limit = 16777216");
+    Row row = read_row(*sql);
+    // What another program has put into the file needs an import. It begins at slot 1, so that an
+    // empty replica knows that it lacks something.
+    bool is_empty = true;
+    sql->run("SELECT 1 FROM sqlite_schema WHERE name != '_raft'",
+             [&](sqlite3_stmt*) { is_empty = false; });
+    if (row.slot == 0 && !is_empty) {
+      check_row_ids(*sql);
+      row = {1, 0};
+      sql->run("BEGIN;" + replace_row(row.slot, row.id) + "COMMIT");
+    }
+    sql->run("PRAGMA wal_checkpoint(TRUNCATE)");
     sync(path_.parent_path());
-    sql->run("SELECT slot FROM _raft",
-             [this](const Connection::Row& row) { slot_ = std::stoull(std::string(*row[0])); });
+    slot_ = row.slot;
+    id_ = row.id;
     sql_ = std::move(sql);
   }
+
+  // See Connection::check_row_id. The query fails for a table without row ids.
+  static void check_row_ids(Connection& sql) {
+    for (const std::string& query : for_each_table(sql, "SELECT max(_rowid_) FROM \"%w\"")) {
+      if (sql.answer(query, 0, Connection::kMayRead).json.find(std::to_string(INT64_MAX)) !=
+          std::string::npos) {
+        throw std::runtime_error(
+            "a table has the highest possible row id, after which SQLite "
+            "chooses at random; change the row that this finds: " +
+            query);
+      }
+    }
+  }
+
+  // Some statements bypass the authorizer, so the row is absent while clients' SQL runs.
+  void begin() { sql_->run("BEGIN; DELETE FROM _raft"); }
 
   Connection::Answer execute(const std::string& log) {
     sql_->run("SAVEPOINT log");
@@ -151,10 +256,15 @@ class Database {
     if (sql_->is_in_transaction()) {
       sql_->run(answer.is_ok ? "RELEASE log" : "ROLLBACK TO log; RELEASE log");
     }
+    sql_->reread_schema();
     return answer;
   }
 
   std::filesystem::path load_path() const { return path_.string() + ".load"; }
+
+  void remove_loaded_files() const {
+    for (const char* ending : {"", "-wal"}) std::filesystem::remove(load_path().string() + ending);
+  }
 
   static void sync(const std::filesystem::path& path) {
     const int file = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
@@ -167,6 +277,7 @@ class Database {
   std::mutex mutex_;
   std::unique_ptr<Connection> sql_;
   uint64_t slot_ = 0;
+  uint64_t id_ = 0;
   // The logs in the open transaction.
   std::vector<std::string> batch_;
 };

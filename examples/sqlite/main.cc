@@ -26,8 +26,8 @@ constexpr size_t kLineBytesMax = 16 << 20;
 class Service {
  public:
   Service(const char* file, const char* process, const char* database)
-      : database_(database), shard_(process, {file}, host()) {
-    database_.report_to(report_);
+      : database_(std::make_shared<Database>(database)), shard_(process, {file}, host()) {
+    database_->report_to(report_);
   }
 
   std::string answer(const std::string& sql) {
@@ -38,36 +38,21 @@ class Service {
     const mako_raft::ShardResult barrier = shard_.read_barrier(kTimeout).wait();
     if (!barrier.is_ok()) return failure(barrier);
     try {
-      return database_.read(sql);
+      return database_->read(sql);
     } catch (const std::exception& error) {
       shard_.fail(error.what());
-      return "{\"error\":" + json_string(error.what()) + "}";
+      return json_error(error.what());
     }
   }
 
-  void shut_down() const { shard_.shutdown(); }
+  void shut_down() const {
+    shard_.shutdown();
+    database_->checkpoint();
+  }
 
  private:
   mako_raft::ShardHost host() {
-    mako_raft::ShardHost host;
-    host.apply = [this](const mako_raft_committed_log& log) {
-      return database_.apply({log.bytes, log.length});
-    };
-    host.end_batch = [this](uint32_t, uint64_t slot) { database_.commit(slot, report_); };
-    host.persisted = [this](uint32_t partition) {
-      if (partition > 0) {
-        std::fputs("the shard's file must have a single partition\n", stderr);
-        std::_Exit(2);
-      }
-      uint64_t persisted = 0;
-      database_.report_to([&](uint64_t slot, uint64_t) { persisted = slot; });
-      return persisted;
-    };
-    host.save_mode = MAKO_RAFT_SAVE_CAPTURED;
-    host.capture = [this](uint32_t) { database_.capture(); };
-    host.save = [this](uint32_t, mako_raft::ShardOutput& output) { database_.save(output); };
-    host.load = [this](uint32_t, mako_raft::ShardInput& input) { database_.load(input); };
-    host.digest = [this](uint32_t) { return database_.digest(); };
+    mako_raft::ShardHost host = Database::callbacks(database_, report_);
     // The shutdown then reports the failure, and the supervisor restarts the process.
     host.replica_failed = [](const char*) { kill(getpid(), SIGTERM); };
     return host;
@@ -83,7 +68,7 @@ class Service {
     shard_.set_persisted(0, slot);
     shard_.set_snapshot_bytes(bytes);
   };
-  Database database_;
+  const std::shared_ptr<Database> database_;
   const mako_raft::Shard shard_;
 };
 
