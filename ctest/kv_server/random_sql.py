@@ -35,8 +35,10 @@ OTHERS = [
     "CREATE INDEX i{number} ON {table}(a)",
     "CREATE INDEX i{number} ON {table}(b, a)",
     "CREATE TRIGGER r{number} AFTER {event} ON {table} BEGIN {write}; END",
-    "CREATE TRIGGER r{number} BEFORE {event} ON {table} WHEN {value} = 2 "
-    "BEGIN SELECT RAISE(ROLLBACK, 'no'); END",
+    (
+        "CREATE TRIGGER r{number} BEFORE {event} ON {table} WHEN {value} = 2 "
+        "BEGIN SELECT RAISE(ROLLBACK, 'no'); END"
+    ),
     "CREATE VIEW v{number} AS SELECT {value} FROM {table}",
     "CREATE VIRTUAL TABLE f{number} USING fts5(a)",
     "CREATE VIRTUAL TABLE f{number} USING rtree(id, a, b)",

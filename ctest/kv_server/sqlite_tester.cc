@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "database.h"
+#include "../../examples/sqlite/database.h"
 
 int main(int argc, char** argv) try {
   std::vector<mako_raft::TestLog> logs;

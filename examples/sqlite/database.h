@@ -40,23 +40,17 @@ class Database {
   // Adds a log to the open transaction. Its statements take effect together or not at all.
   std::string apply(const std::string& log) {
     const std::lock_guard lock(mutex_);
-    if (!sql_->is_in_transaction()) begin();
+    open_batch();
     const Connection::Answer answer = execute(log);
-    if (answer.is_ok) {
-      batch_.push_back(log);
-    } else if (!sql_->is_in_transaction()) {
-      // A conflict clause, a trigger or a limit has rolled back the earlier logs too.
-      begin();
-      for (const std::string& earlier : batch_) {
-        if (!execute(earlier).is_ok) throw std::runtime_error("a repeated log has failed");
-      }
-    }
+    if (answer.is_ok) batch_.push_back(log);
+    open_batch();
     return answer.json;
   }
 
   // The slot is in the same transaction as the data, so no log is applied twice after a crash.
   void commit(uint64_t slot, const Report& report) {
     const std::lock_guard lock(mutex_);
+    open_batch();
     sql_->run(replace_row(slot, id_) + "COMMIT");
     batch_.clear();
     slot_ = slot;
@@ -246,8 +240,16 @@ class Database {
     }
   }
 
-  // Some statements bypass the authorizer, so the row is absent while clients' SQL runs.
-  void begin() { sql_->run("BEGIN; DELETE FROM _raft"); }
+  // A conflict clause, a trigger or an error can roll back the earlier logs too, so it repeats
+  // them.
+  void open_batch() {
+    if (sql_->is_in_transaction()) return;
+    // Some statements bypass the authorizer, so the row is absent while clients' SQL runs.
+    sql_->run("BEGIN; DELETE FROM _raft");
+    for (const std::string& earlier : batch_) {
+      if (!execute(earlier).is_ok) throw std::runtime_error("a repeated log has failed");
+    }
+  }
 
   Connection::Answer execute(const std::string& log) {
     sql_->run("SAVEPOINT log");
