@@ -99,6 +99,12 @@ if(SQLite3_FOUND AND NOT MAKO_RAFT_LIBRARY_ONLY)
   endforeach()
 endif()
 
+add_executable(waits_host "${MAKO_RAFT_ROOT}/tools/bench_waits/host.cc")
+target_link_libraries(waits_host PRIVATE compiled_helper)
+target_compile_features(waits_host PRIVATE cxx_std_17)
+mako_raft_strict(waits_host)
+list(APPEND environment "WAITS_HOST=$<TARGET_FILE:waits_host>")
+
 function(mako_raft_kv_test server test_file case)
   if(lacks_pytest OR NOT TARGET ${server})
     add_test(NAME ${server}.${case} COMMAND sh -c "echo 'libevent, SQLite or pytest is missing' && exit 77")

@@ -4,6 +4,7 @@ import functools
 import re
 import shlex
 import socket
+import sys
 from pathlib import Path
 
 import pytest
@@ -88,4 +89,16 @@ def test_the_benchmark_beside_etcd_counts_its_writes(directory, program, monkeyp
     rows = re.findall(r"^\| ([a-z_ ]+) \| [\d,.]+ \|.*\) \|$", output, re.MULTILINE)
     assert rows == ["baseline", "kv_server", "other kv_server", "etcd"] * 3, output
     assert output.count("kv_server / other kv_server: rate") == 3, output
+    assert list(directory.iterdir()) == []
+
+
+def test_the_benchmark_of_waits_times_every_job_on_files(directory, program):
+    command = [sys.executable, SCRIPTS.parent / "tools/bench_waits/bench_waits.py", "--runs", 1]
+    command += ["--host", program("WAITS_HOST"), "--mako-raft", program("KV_MAKO_RAFT")]
+    command += ["--bench", "unused", "--data", directory, "--only", "small", "--only", "partitions"]
+    output = run(*command, timeout=200)
+    groups = re.findall(
+        r"^\| (\w+) \| [^|]+ \| [\d.e+]+ \| [\d.e+]+ \| [\d.]+ \|$", output, re.MULTILINE
+    )
+    assert groups == ["small"] * 7 + ["partitions"] * 2, output
     assert list(directory.iterdir()) == []

@@ -79,8 +79,10 @@ class Shard:
             ports = dict(zip(processes, (each.getsockname()[1] for each in listeners), strict=True))
         # A process listens only on the port of its first site.
         rows = [
-            [f"{name}{row}:{ports[name] if row == 0 else 1_000 * (1 + column) + row}"
-             for column, name in enumerate(processes)]
+            [
+                f"{name}{row}:{ports[name] if row == 0 else 1_000 * (1 + column) + row}"
+                for column, name in enumerate(processes)
+            ]
             for row in range(self.partitions)
         ]
         sites = {f"{name}{row}": name for name in processes for row in range(self.partitions)}
@@ -186,7 +188,11 @@ def time_files(options: argparse.Namespace, size: str) -> Iterator[Result]:
         end = fill_and_archive(shard, archive, *INPUTS[size])
         for _ in range(options.runs):
             backup.unlink(missing_ok=True)
-            yield "backup", shard.run("backup", "-f", shard.file, "-o", backup), copy_seconds(backup)
+            yield (
+                "backup",
+                shard.run("backup", "-f", shard.file, "-o", backup),
+                copy_seconds(backup),
+            )
             yield "restore", restore(shard, backup), copy_seconds(backup)
             yield "log verify, backup", shard.run("log", "verify", backup), read_seconds(backup)
             baseline = read_seconds(archive)

@@ -98,10 +98,11 @@ impl<'a> Started<'a> {
     /// Checks that the run can be measured and fits on the disk. Returns the timeout of a cycle in seconds.
     fn check_plan(&mut self, plan: SnapshotPlan, snapshots: u32) -> Result<f64, String> {
         let shard = self.recorder.shard();
-        // The first compaction follows the second checkpoint. The second snapshot begins at the third
-        // checkpoint and can take until the fourth, so the Raft log then spans three intervals.
+        // Each snapshot takes two intervals, and the first compaction removes one. The Raft log thus
+        // spans three intervals in the first cycle, and four in the second.
         let interval_mb = plan.log_disk_mb.max(shard.snapshot_mb());
-        let peak_mb = interval_mb + f64::from(snapshots) * (interval_mb + shard.snapshot_mb());
+        let peak_mb =
+            2.0 * interval_mb + f64::from(snapshots) * (interval_mb + shard.snapshot_mb());
         shard.check_free_space(HOSTS as f64 * (peak_mb - self.begin.sample.committed_mb()))?;
         if self.begin.sample.has_begun_save() {
             return Err(
