@@ -42,10 +42,11 @@ class NodePool {
   }
 
   // Call it before each insert. It gives this thread nodes before its own run out.
-  static void prepare_insert(size_t key_size) {
+  // `appended` further keys may follow it into its leaf, and count as one node each.
+  static void prepare_insert(size_t key_size, size_t appended = 0) {
     static thread_local size_t unused = 0;
     // A split needs about two nodes, and every eight bytes of a key can need a layer.
-    const size_t needed = 2 + key_size / 8;
+    const size_t needed = 2 + key_size / 8 + appended;
     if (unused < needed) {
       void** const lists = free_lists_of(*MakoTree::mythreadinfo.ti);
       for (size_t size = 0; size < kNodeSizes; ++size) top_up(&lists[size], stocks()[size]);

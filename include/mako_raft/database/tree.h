@@ -2,6 +2,7 @@
 #ifndef MAKO_RAFT_DATABASE_TREE_H
 #define MAKO_RAFT_DATABASE_TREE_H
 
+#include <algorithm>
 #include <cstddef>
 #include <mako.hh>
 #include <string>
@@ -79,8 +80,8 @@ class Tree {
   // the same key.
 
   // Returns the leaf that has taken the key, or null if the key has a row already.
-  Leaf* insert(std::string_view key, StoredRow* row) const {
-    NodePool::prepare_insert(key.size());
+  Leaf* insert(std::string_view key, StoredRow* row, size_t appended = 0) const {
+    NodePool::prepare_insert(key.size(), appended);
     Internals::LockingCursor cursor(table(), text_of(key));
     const bool is_new = !cursor.find_insert(thread());
     if (is_new) cursor.value() = row;
@@ -92,9 +93,10 @@ class Tree {
   // layer take only one search for each leaf.
   const KeyedRow* insert_all(const KeyedRow* next, const KeyedRow* end) const {
     while (next != end) {
-      Leaf* const leaf = insert(next->key, next->row);
+      const auto appended = std::min<size_t>(end - next - 1, Leaf::width);
+      Leaf* const leaf = insert(next->key, next->row, appended);
       if (leaf == nullptr) break;
-      next = next + 1 == end ? end : append_to_leaf(*leaf, next, end);
+      next = appended == 0 ? end : append_to_leaf(*leaf, next, end);
     }
     return next;
   }
