@@ -17,6 +17,17 @@ mod counter {
         let [_, name, a, b, c] = arguments else { panic!("wrong arguments: {arguments:?}") };
         serve(name, [a, b, c]).unwrap();
     }
+
+    #[test]
+    fn a_snapshot_replaces_the_total() {
+        let (source, target) = (Counter::default(), Counter(Mutex::new(100)));
+        assert_eq!(source.apply(Log::new(0, 1, b"5")), b"5");
+        assert_eq!(source.apply(Log::new(0, 2, b"five")), b"not a number");
+        let mut snapshot = Vec::new();
+        source.save(0, &mut snapshot).unwrap();
+        target.load(0, &mut snapshot.as_slice()).unwrap();
+        assert_eq!(target.apply(Log::new(0, 3, b"2")), b"7");
+    }
 }
 
 /// One process of the program, which is killed when this is dropped.
