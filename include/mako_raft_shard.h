@@ -947,7 +947,8 @@ mako_raft_status mako_raft_shard_init(const struct mako_raft_shard *shard,
 // Errors: MAKO_RAFT_ORDER if it is not halted or still reaches the older shard, and inside a callback.
 mako_raft_status mako_raft_shard_resume(const struct mako_raft_shard *shard);
 
-// Makes `process` the preferred leader, and waits until it leads. Any member may ask.
+// Makes `process` the preferred leader, and waits until it leads. Any member may ask. If
+// another member asks, `process` may accept logs a moment later, as its state shows.
 //
 // Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;
 // MAKO_RAFT_ORDER inside a callback.

@@ -1,4 +1,4 @@
-// mako_raft/shard.h with a shard of one replica. The example server tests it with several.
+// mako_raft/shard.h within one process. The example server tests it with several.
 #include <mako_raft/shard.h>
 #include <unistd.h>
 
@@ -109,6 +109,8 @@ void the_operator_has_methods_too() {
                                   << "}\n";
     const Shard second("b", {root / "b.yml"}, new_host());
     first.transfer_leadership("b", timeout);
+    // The old leader may see the result before the new one has told its host.
+    await_leadership(second);
     CHECK(second.submit(0, "green").wait().response == "blue");
 
     const mako_raft::ShardComparison comparison = first.check(timeout);

@@ -94,7 +94,8 @@ pub unsafe extern "C" fn mako_raft_shard_resume(shard: *const mako_raft_shard) -
     checked(|| unsafe { required(shard, "shard") }?.shard.resume())
 }
 
-/// Makes `process` the preferred leader, and waits until it leads. Any member may ask.
+/// Makes `process` the preferred leader, and waits until it leads. Any member may ask. If
+/// another member asks, `process` may accept logs a moment later, as its state shows.
 ///
 /// Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;
 /// MAKO_RAFT_ORDER inside a callback.
