@@ -13,6 +13,10 @@ if(DEFINED ENV{PROTOC})
   endif()
 endif()
 
+# CMake closes the descriptors of make's jobserver, and cargo warns if these variables still name them.
+unset(ENV{MAKEFLAGS})
+unset(ENV{MFLAGS})
+
 separate_arguments(WHAT UNIX_COMMAND "${WHAT}")
 execute_process(
   COMMAND "${CMAKE_COMMAND}" -E env "CARGO_TARGET_DIR=${TARGET_DIR}"
