@@ -87,7 +87,7 @@ pub use shard::{Cancellation, Channel, ChannelError, Cluster, Digest, ExecutionS
 #[doc(inline)]
 pub use shard::test_host;
 #[doc(hidden)]
-pub use sys::termination;
+pub use sys::{polling::Polling, termination};
 #[doc(inline)]
 pub use types::ids;
 

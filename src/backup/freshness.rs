@@ -9,6 +9,7 @@ use super::error::SourceError;
 use super::format::Summary;
 use super::memory::Fetch;
 use crate::ids::LogIndex;
+use crate::sys::polling::Polling;
 
 /// Long enough for an election. After it, the backup is taken, but is not a success.
 pub const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -61,7 +62,7 @@ impl Freshness {
     /// least [`CONFIRMATION_TIMEOUT`].
     pub fn wait(fetch: Fetch, timeout: Duration) -> Result<Self, SourceError> {
         let request = format!("confirm/{}", number(&mut fetch("confirm")?)?);
-        let (polling, mut target) = (super::Polling::begin(), None);
+        let (polling, mut target) = (Polling::begin(), None);
         loop {
             let waited = polling.waited();
             let Confirmation { lineage, commit, reach, obstacle } =

@@ -5,7 +5,6 @@
 //! - `replay.rs`: what a restore reads; `position.rs` follows the slots and timestamps in that
 //! - `cluster_manifest.rs`: what joins the files of a cluster's shards
 //! - `freshness.rs`: waits until a replica has everything that the shard has committed
-//! - `polling.rs`: the pauses of that wait, and of the command's other waits
 //! - `copy.rs`: from a source to a backup; `stream.rs` lets a reader drive that
 //! - `rewrite.rs`: what a restored shard keeps of the entries and the log start
 //! - `directory.rs`, `memory.rs`: the two sources; `running.rs` chooses between them
@@ -31,7 +30,6 @@ mod history;
 mod membership;
 mod memory;
 mod output;
-mod polling;
 mod position;
 mod records;
 mod replay;
@@ -50,7 +48,6 @@ pub(crate) use freshness::{Confirmation, CONFIRMATION_TIMEOUT};
 pub use history::{is_compacted_without_snapshot, Finding, History};
 pub use membership::check_member;
 pub use output::{sync_parent, BackupFile, Output, Stream};
-pub use polling::Polling;
 pub use position::Position;
 pub use replay::Replay;
 pub use rewrite::{

@@ -11,6 +11,7 @@ use crate::config::Configuration;
 use crate::ids::{PartitionId, ProcessId, Slot};
 use crate::replica::output;
 use crate::runtime::{in_callback, Partition, Refusal};
+use crate::sys::polling::Polling;
 use crate::transport::PublishedText;
 use crate::types::members::{MemberRequest, Verdict};
 use crate::types::snapshot::{RefusalKind, RequestState};
@@ -23,8 +24,6 @@ use super::{check_start, run_id, status, unanswered};
 use super::{Applied, DatabaseState, Error, Host, Instance, MemberChange, MemberTable};
 use super::{Pending, Role};
 
-/// How often the progress of an administrative operation is checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const SEARCHING: &str = "this process has not found itself among the members of the shard yet";
 
 /// The state of a replica at one moment.
@@ -481,6 +480,7 @@ impl Shard {
     }
 
     /// Makes the process `to` the preferred leader, and waits until it leads. Any member may ask.
+    /// If another member asks, `to` may accept logs a moment later, as its [`State`] shows.
     ///
     /// # Errors
     /// [`Error::Invalid`] if it is not a voter, and [`Error::Unfinished`] after `timeout`.
@@ -654,16 +654,16 @@ impl Shard {
         step: impl Fn() -> Result<Result<T, String>, Error>,
     ) -> Result<T, Error> {
         self.check_command(operation)?;
-        let began = Instant::now();
+        let polling = Polling::begin();
         begin()?;
         loop {
             match step()? {
                 Ok(result) => return Ok(result),
-                Err(what) if began.elapsed() >= timeout => {
+                Err(what) if polling.waited() >= timeout => {
                     let text = format!("after {timeout:?}, {operation} still waits for {what}");
                     return Err(Error::Unfinished(text));
                 }
-                Err(_) => std::thread::sleep(POLL_INTERVAL),
+                Err(_) => polling.pause(),
             }
         }
     }

@@ -1,11 +1,12 @@
 //! `mako-raft init`, which creates a shard, and `mako-raft resume`, which lets a halted shard or an
 //! excluded replica continue.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mako_raft::config::settings::ControlPlace;
 use mako_raft::shard::report::{Report, Role};
 use mako_raft::types::members::{is_learner, Verdict};
+use mako_raft::Polling;
 
 use crate::arguments::{Init, Resume};
 use crate::cluster::{worst, Cluster};
@@ -13,8 +14,6 @@ use crate::replicas::{cluster_of, is_member, Observed, Replicas, Target, Timeout
 use crate::status::printable;
 use crate::{ask, operator, Unfinished};
 
-/// The replica forgets a request that is not repeated.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// `init` says what it waits for once that has lasted this long.
 const QUIET_WAIT: Duration = Duration::from_secs(3);
 
@@ -48,7 +47,7 @@ fn check_shard(replicas: &Replicas, status: &Report) -> Result<(), String> {
 
 /// The time that `init` has left, and what it has told the operator about its wait.
 struct Wait {
-    began: Instant,
+    polling: Polling,
     timeout: Duration,
     reported: String,
 }
@@ -56,7 +55,7 @@ struct Wait {
 impl Wait {
     /// Pauses before the next attempt. Returns false at the timeout.
     fn pause(&mut self, reason: String) -> bool {
-        let elapsed = self.began.elapsed();
+        let elapsed = self.polling.waited();
         if elapsed >= self.timeout {
             return false;
         }
@@ -64,7 +63,7 @@ impl Wait {
             crate::complain(&printable(&reason));
             self.reported = reason;
         }
-        std::thread::sleep(POLL_INTERVAL);
+        self.polling.pause();
         true
     }
 }
@@ -79,7 +78,7 @@ fn find_voter(replicas: &Replicas, name: Option<&str>) -> Result<Target, Unfinis
 
 fn init_shard(replicas: &Replicas, arguments: &Init) -> Result<String, Unfinished> {
     let mut wait =
-        Wait { began: Instant::now(), timeout: arguments.timeout, reported: String::new() };
+        Wait { polling: Polling::begin(), timeout: arguments.timeout, reported: String::new() };
     // The replica on this machine may have just been started.
     let has_socket = replicas.configuration.settings.control_socket != Some(ControlPlace::Off);
     let may_appear = has_socket && operator::name().is_none();

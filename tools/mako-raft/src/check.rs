@@ -3,8 +3,8 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
-use mako_raft::backup::Polling;
 use mako_raft::shard::report::{CheckVerdict, Compared, Comparison};
+use mako_raft::Polling;
 use serde_json::json;
 
 use crate::arguments::CheckDatabases;

@@ -6,10 +6,11 @@
 
 use std::net::UdpSocket;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mako_raft::config::topology::Process;
 use mako_raft::shard::verdict::{check_stop, leader};
+use mako_raft::Polling;
 
 use crate::arguments::Drain;
 use crate::ask::{self, Failure};
@@ -19,11 +20,8 @@ use crate::reported::hears;
 use crate::status::printable;
 use crate::{operator, Unfinished};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
 /// A leader that can grant a drain answers within a round trip and a tick.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(1);
-const GRANT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The replicas of one shard on this machine.
 struct Local {
@@ -65,14 +63,16 @@ pub fn run(arguments: &Drain) -> Result<String, Unfinished> {
         each(&mut locals, |local| local.running.iter().try_for_each(cancel))?;
         return Ok(format!("Cancelled the drain of {subject}.\n"));
     }
-    let deadline = Instant::now() + arguments.timeout;
+    let (polling, timeout) = (Polling::begin(), arguments.timeout);
     let mut until = |step: fn(&mut [Local]) -> Result<(), Unfinished>, consequence: &str| loop {
         match each(&mut locals, Local::find_restarted).and_then(|()| step(&mut locals)) {
-            Err(problem) if Instant::now() >= deadline || locals.iter().any(|it| it.is_refused) => {
+            Err(problem)
+                if polling.waited() >= timeout || locals.iter().any(|it| it.is_refused) =>
+            {
                 return Err(problem.saying(format!("{}\n{consequence}", problem.text())));
             }
             Err(wrong @ Unfinished::Arguments(_)) => return Err(wrong),
-            Err(_) => std::thread::sleep(POLL_INTERVAL),
+            Err(_) => polling.pause(),
             Ok(()) => return Ok(()),
         }
     };
@@ -183,7 +183,7 @@ impl Local {
     }
 
     fn await_grants(&mut self) -> Result<(), Unfinished> {
-        let deadline = Instant::now() + self.shard.members().scaled(GRANT_TIMEOUT);
+        let (polling, timeout) = (Polling::begin(), self.shard.members().scaled(GRANT_TIMEOUT));
         for target in &self.running {
             let name = target.name();
             let mut failed = |why: Failure| {
@@ -191,12 +191,12 @@ impl Local {
                 format!("{name}: {why}")
             };
             while !ask::request_drain(target.socket()).map_err(&mut failed)? {
-                if Instant::now() >= deadline {
+                if polling.waited() >= timeout {
                     return Err(Unfinished::NotYet(format!(
                         "Do not stop {name}: the leader has not granted its drain."
                     )));
                 }
-                std::thread::sleep(GRANT_INTERVAL);
+                polling.pause();
             }
         }
         Ok(())

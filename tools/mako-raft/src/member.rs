@@ -2,20 +2,18 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use mako_raft::config::members::{self, MemberChange, MemberRecord, MemberTable};
 use mako_raft::shard::commands::membership;
 use mako_raft::shard::report::{Replica, Report, TlsMode};
 use mako_raft::types::members::{HostAddress, MemberRequest, Verdict};
+use mako_raft::Polling;
 
 use crate::arguments::{ChangeOptions, Member, MemberList};
 use crate::replicas::{best_status, Replicas};
 use crate::status::printable;
 use crate::{ask, complain, shard_source, table, Unfinished};
-
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub fn run(command: Member) -> Result<String, Unfinished> {
     match command {
@@ -95,7 +93,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
     }
     let defaults = shard_source::defaults(&options.shard.files, &replicas.configuration)?;
     let request = MemberRequest { id: RandomState::new().hash_one(()), change };
-    let (path, deadline) = (membership::path(&request), Instant::now() + options.timeout);
+    let (path, polling) = (membership::path(&request), Polling::begin());
     let change = printable(&request.change.to_string());
     loop {
         let interrupted =
@@ -103,14 +101,14 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         match ask::verdict(&socket, &path).map_err(interrupted)? {
             Verdict::Done => break,
             Verdict::Refused(reason) => return Err(format!("Refused {change}: {reason}.").into()),
-            Verdict::Pending(what) if Instant::now() >= deadline => {
+            Verdict::Pending(what) if polling.waited() >= options.timeout => {
                 return Err(Unfinished::NotYet(format!(
                     "After {} s, {change} still waits for {what}. The change may yet complete; \
                      check with mako-raft member list, or repeat the command.",
                     options.timeout.as_secs()
                 )));
             }
-            Verdict::Pending(_) => std::thread::sleep(POLL_INTERVAL),
+            Verdict::Pending(_) => polling.pause(),
         }
     }
 

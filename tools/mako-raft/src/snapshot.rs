@@ -4,10 +4,10 @@ use std::io::Write as _;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
-use mako_raft::backup::Polling;
 use mako_raft::helper::status::human_size;
 use mako_raft::shard::report::{Activity, Report, RequestPhase};
 use mako_raft::shard::verdict::reached;
+use mako_raft::Polling;
 
 use crate::arguments::Snapshot;
 use crate::ask;

@@ -1,8 +1,9 @@
 //! `mako-raft transfer`: makes another process the leader, by preferring it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mako_raft::shard::report::{Report, Voter, VoterProblem};
+use mako_raft::Polling;
 
 use crate::arguments::Transfer;
 use crate::ask::Socket;
@@ -11,8 +12,8 @@ use crate::replicas::{cluster_of, leader_of, Replicas, Target};
 use crate::status::printable;
 use crate::{ask, Unfinished};
 
-/// Between two looks whether it leads.
-const AGAIN: Duration = Duration::from_millis(200);
+/// The last request gets this long for its answer, even at the timeout.
+const ANSWER_TIME_MIN: Duration = Duration::from_millis(200);
 
 pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
     if let Some(cluster) = Cluster::named_by(&wish.shard.files)? {
@@ -65,9 +66,10 @@ fn await_leader(
     socket: &Socket,
     wish: &Transfer,
 ) -> Result<String, Unfinished> {
-    let (name, until) = (&wish.to, Instant::now() + wish.timeout);
+    let (name, polling) = (&wish.to, Polling::begin());
     loop {
-        let left = until.saturating_duration_since(Instant::now()).max(replicas.scaled(AGAIN));
+        let left =
+            wish.timeout.saturating_sub(polling.waited()).max(replicas.scaled(ANSWER_TIME_MIN));
         let reason = match ask::status_within(socket, left) {
             Ok(status) if status.leader() == Some(name) => {
                 return Ok(format!("{name} is now the leader and the preferred leader.\n"));
@@ -75,7 +77,7 @@ fn await_leader(
             Ok(status) => status.reason.clone(),
             Err(why) => Some(why.into()),
         };
-        if Instant::now() >= until {
+        if polling.waited() >= wish.timeout {
             let reason = reason.map_or_else(String::new, |reason| format!(" ({reason})"));
             // Only the leader knows why it does not hand over.
             let leader = leader_of(replicas).ok();
@@ -88,7 +90,7 @@ fn await_leader(
                 wish.timeout.as_secs()
             )));
         }
-        std::thread::sleep(AGAIN);
+        polling.pause();
     }
 }
 

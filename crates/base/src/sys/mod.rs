@@ -9,6 +9,7 @@
 //! - `joining.rs`: waiting for a thread's very end, but not for ever
 //! - `limits.rs`: the process's limits
 //! - `pages.rs`: taking page faults ahead of time
+//! - `polling.rs`: the pauses between repeated requests
 //! - `python.rs`: running before a Python interpreter shuts down
 //! - `ramfs.rs`: a file system without direct I/O, for tests
 //! - `sanitizer.rs`: annotations for a host under ThreadSanitizer
@@ -29,6 +30,7 @@ pub mod exit;
 pub mod joining;
 pub mod limits;
 pub mod pages;
+pub mod polling;
 pub mod python;
 pub mod ramfs;
 pub mod sanitizer;

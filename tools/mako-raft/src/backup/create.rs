@@ -169,7 +169,7 @@ impl Replica<'_> {
 
     fn download(&self, backup: &Retained, output: &mut Output) -> Result<Summary, String> {
         // Reading a long Raft log takes time, but a local replica waits for nothing else.
-        let (polling, is_local) = (backup::Polling::begin(), !self.target.socket().is_remote());
+        let (polling, is_local) = (mako_raft::Polling::begin(), !self.target.socket().is_remote());
         loop {
             match backup.known_length()? {
                 0 if is_local || polling.waited() < self.timeout => polling.pause(),

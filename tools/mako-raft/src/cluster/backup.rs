@@ -11,7 +11,7 @@ use mako_raft::config::description::shell_word;
 use mako_raft::helper::status::human_age;
 use mako_raft::types::cluster::Place;
 
-use super::{in_parallel, worst, Cluster, POLL_INTERVAL};
+use super::{in_parallel, worst, Cluster};
 use crate::arguments::Backup;
 use crate::ask::{self, Socket};
 use crate::backup::{
@@ -130,6 +130,7 @@ fn reachable_sockets(
 /// Waits until one of these replicas has written the part.
 fn find_part(sockets: &[Socket], epoch: u64, deadline: Instant) -> Result<Found<'_>, Unfinished> {
     let mut candidates: Vec<&Socket> = sockets.iter().collect();
+    let polling = mako_raft::Polling::begin();
     loop {
         for socket in std::mem::take(&mut candidates) {
             // The request may not have reached a leader that is still in the epoch before.
@@ -150,7 +151,7 @@ fn find_part(sockets: &[Socket], epoch: u64, deadline: Instant) -> Result<Found<
                 "Its part was not written in time. Begin a new backup with a longer --timeout.";
             return Err(Unfinished::NotYet(text.to_owned()));
         }
-        std::thread::sleep(POLL_INTERVAL);
+        polling.pause();
     }
 }
 

@@ -6,10 +6,11 @@
 pub mod accept_loss;
 pub mod backup;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mako_raft::config::cluster::ClusterFile;
 use mako_raft::shard::report::{ClusterReport, ClusterState, Report, Role};
+use mako_raft::Polling;
 
 use crate::ask::Socket;
 use crate::replicas::{leader_of, Replicas, Target};
@@ -17,7 +18,6 @@ use crate::reported::Reported;
 use crate::status::printable;
 use crate::{operator, Unfinished};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The exit statuses, from the least serious to the most.
 const SEVERITY: [u8; 5] = [3, 4, 1, 5, 2];
 
@@ -106,7 +106,7 @@ impl Cluster {
         timeout: Duration,
         is_wanted: impl Fn(&Report) -> bool + Sync,
     ) -> Result<(), Unfinished> {
-        let deadline = Instant::now() + timeout;
+        let polling = Polling::begin();
         let obstacle = |number, shard: &Replicas| {
             let reason = match leader_of(shard) {
                 Err(why) => why,
@@ -116,13 +116,13 @@ impl Cluster {
             Some(format!("shard {number}: {}", printable(&reason)))
         };
         while let Some(reason) = self.each(obstacle).into_iter().flatten().next() {
-            if Instant::now() >= deadline {
+            if polling.waited() >= timeout {
                 let seconds = timeout.as_secs();
                 return Err(Unfinished::NotYet(format!(
                     "The cluster has not got there after {seconds} s ({reason}). See mako-raft status."
                 )));
             }
-            std::thread::sleep(POLL_INTERVAL);
+            polling.pause();
         }
         Ok(())
     }

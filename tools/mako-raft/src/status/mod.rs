@@ -6,10 +6,10 @@ mod render;
 
 use std::time::{Duration, Instant};
 
-use mako_raft::backup::Polling;
 use mako_raft::config::topology::Process;
 pub use mako_raft::shard::verdict::printable;
 use mako_raft::shard::verdict::{check_stop, health, leader, Problem};
+use mako_raft::Polling;
 
 use crate::arguments::Status;
 use crate::cluster::Cluster;

@@ -1,9 +1,10 @@
-//! The pauses of a command that asks a replica again and again.
+//! The pauses of a caller that asks a replica repeatedly until an operation has finished.
 
 use std::time::{Duration, Instant};
 
 const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// A replica forgets a request, such as that of `init`, unless it is repeated soon.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Each pause is a quarter of the wait so far, so that a quick operation also returns quickly.
 pub struct Polling(Instant);
