@@ -171,17 +171,16 @@ class Tables {
 
   // For a row that is absent, and that no other thread uses.
   void insert(int table, const RowView& row) {
-    const Tree rows = tree(table);
-    const RcuScope reading;
-    rows.insert(row.key, make_row(row.value, row.timestamp));
+    insert_all(table, std::array{KeyedRow{row.key, make_row(row.value, row.timestamp)}});
   }
 
-  // The same for many rows, which the table then owns.
-  void insert_all(int table, const std::vector<KeyedRow>& rows) {
+  // The same for an array or a vector of KeyedRow. The table then owns the rows.
+  template <class Rows>
+  void insert_all(int table, const Rows& rows) {
     const RcuScope reading;
     const KeyedRow* const end = rows.data() + rows.size();
     if (tree(table).insert_all(rows.data(), end) != end) {
-      throw std::runtime_error("a key of table " + std::to_string(table) + " is loaded twice");
+      throw std::runtime_error("a key of table " + std::to_string(table) + " is inserted twice");
     }
   }
 
