@@ -56,9 +56,10 @@ void scan_tables(Tables& tables, bool is_wide, const Use& use, const Check& chec
 
       std::string bytes;
       bytes.reserve(last_size);
-      for (size_t index = 0; index < keys.size(); ++index) {
-        tables.read(keys, index, [&](const RowView& row) { append_row(bytes, row, is_wide); });
-      }
+      tables.read(keys, 0, [&](const RowView& row) {
+        append_row(bytes, row, is_wide);
+        return true;
+      });
       last_size = bytes.size();
       // One thread may run the steps of all others for a long time.
       tables.pool().in_order(number, [&use, &poll, rows = std::move(bytes), ends_table] {

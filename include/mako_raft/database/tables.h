@@ -109,17 +109,25 @@ class Tables {
     return use(LockedRow{stripe, table, key, rows.find(key)});
   }
 
-  // The same for a key from take_keys. Beside workers, both calls need one RcuScope around them.
+  // The same for the keys from take_keys, from `position` on, until `use` returns false. Returns
+  // the position of that key, or the end. Beside workers, both calls need one RcuScope around them.
   template <class Use>
-  auto with_row(const KeyList& keys, size_t position, const Use& use)
-      -> decltype(use(LockedRow())) {
+  size_t with_rows(const KeyList& keys, size_t position, const Use& use) {
     constexpr size_t kPrefetchDistance = 8;
-    __builtin_prefetch(keys.rows_[std::min(position + kPrefetchDistance, keys.size() - 1)].stored);
-    const std::string_view key = keys[position];
-    const size_t stripe = stripe_of(keys.table_, key);
-    const std::lock_guard<std::mutex> guard(stripes_[stripe].mutex);
-    const Hint hint = {keys.rows_[position].stored, keys.erasures_};
-    return use(LockedRow{stripe, keys.table_, key, find(keys.table_, key, hint)});
+    const size_t end = keys.size();
+    while (position < end) {
+      const std::string_view first = keys[position];
+      const size_t stripe = stripe_of(keys.table_, first);
+      const std::lock_guard<std::mutex> guard(stripes_[stripe].mutex);
+      do {
+        __builtin_prefetch(keys.rows_[std::min(position + kPrefetchDistance, end - 1)].stored);
+        const std::string_view key = keys[position];
+        const Hint hint = {keys.rows_[position].stored, keys.erasures_};
+        if (!use(LockedRow{stripe, keys.table_, key, find(keys.table_, key, hint)}))
+          return position;
+      } while (++position < end && are_neighbours(first, keys[position]));
+    }
+    return position;
   }
 
   // The result of an earlier search. It still holds if the table has had no further erasure.
@@ -254,15 +262,13 @@ class Tables {
     return true;
   }
 
-  // Calls `use` with the newest version of one of those rows, which stays locked meanwhile. Returns
-  // false if it is gone.
+  // As with_rows, but `use` gets the newest version of each row that still exists.
   template <class Use>
-  bool read(const KeyList& keys, size_t position, const Use& use) {
-    return with_row(keys, position, [&](const LockedRow& row) {
-      if (row.stored == nullptr) return false;
+  size_t read(const KeyList& keys, size_t position, const Use& use) {
+    return with_rows(keys, position, [&](const LockedRow& row) {
+      if (row.stored == nullptr) return true;
       const Version newest(*row.stored);
-      use(RowView{row.key, newest.value(), newest.timestamp()});
-      return true;
+      return use(RowView{row.key, newest.value(), newest.timestamp()});
     });
   }
 
@@ -340,14 +346,14 @@ class TableCursor {
     const auto copy = [this](const RowView& found) {
       value_ = found.value;
       timestamp_ = found.timestamp;
+      return false;
     };
-    do {
-      if (next_ == keys_.size() && has_more_) {
-        has_more_ = tables_.take_keys(range_, kKeysAtOnce, keys_);
-        next_ = 0;
-      }
-      is_at_end_ = next_ == keys_.size();
-    } while (!is_at_end_ && !tables_.read(keys_, next_++, copy));
+    for (next_ = tables_.read(keys_, next_, copy); next_ == keys_.size() && has_more_;) {
+      has_more_ = tables_.take_keys(range_, kKeysAtOnce, keys_);
+      next_ = tables_.read(keys_, 0, copy);
+    }
+    is_at_end_ = next_ == keys_.size();
+    if (!is_at_end_) ++next_;
   }
 
  private:

@@ -50,7 +50,7 @@ class ViewReader {
       repeat_while_locked(
           [&](const OldRows& old) { return copy_page(old, range, direction, keys, page); });
       for (const Page::Row& row : page.rows) {
-        if (!visit(page.keys[row.position], std::string_view(&page.values[row.start], row.size))) {
+        if (!visit(row.key, std::string_view(&page.values[row.start], row.size))) {
           return;
         }
       }
@@ -60,7 +60,7 @@ class ViewReader {
  private:
   struct Page {
     struct Row {
-      size_t position;
+      std::string_view key;
       size_t start;
       size_t size;
     };
@@ -104,21 +104,18 @@ class ViewReader {
   bool copy_page(const OldRows& old, KeyRange& range, Direction direction, size_t limit,
                  Page& page) {
     constexpr size_t kPageBytes = size_t{256} << 10U;
-    size_t count = 0;
     const auto copy = [&](const LockedRow& row) {
       const size_t start = page.values.size();
+      if (start >= kPageBytes) return false;
       const Found found = append_value(old, row, page.values);
-      if (found == Found::kValue) page.rows.push_back({count, start, page.values.size() - start});
+      if (found == Found::kValue) page.rows.push_back({row.key, start, page.values.size() - start});
       return found != Found::kLocked;
     };
     page.rows.clear();
     page.values.clear();
     KeyRange listed = range;
     page.has_more = tables_.take_keys(listed, limit, page.keys, direction);
-    while (count < page.keys.size() && page.values.size() < kPageBytes &&
-           tables_.with_row(page.keys, count, copy)) {
-      ++count;
-    }
+    const size_t count = tables_.with_rows(page.keys, 0, copy);
     page.has_more |= count < page.keys.size();
     if (count > 0) range.skip_through(page.keys[count - 1], direction);
     return count > 0 || !page.has_more;
