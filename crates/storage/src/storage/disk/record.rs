@@ -139,9 +139,13 @@ pub(super) struct Header {
 impl Header {
     /// The aligned offsets in `bytes` at which a header may begin. It skips an unused tail quickly.
     pub fn possible_starts(bytes: &[u8]) -> impl Iterator<Item = usize> {
-        let (words, _) = bytes.as_chunks::<{ ALIGNMENT as usize }>();
-        let marked = words.iter().enumerate().filter(|(_, word)| word[..4] == MAGIC.to_le_bytes());
-        marked.map(|(number, _)| number * ALIGNMENT as usize)
+        const BLOCK_BYTES: usize = 4096;
+        let blocks = (0..).step_by(BLOCK_BYTES).zip(bytes.chunks(BLOCK_BYTES));
+        blocks.filter(|(_, block)| **block != [0; BLOCK_BYTES]).flat_map(|(start, block)| {
+            let (words, _) = block.as_chunks::<{ ALIGNMENT as usize }>();
+            let marked = words.iter().enumerate().filter(|(_, word)| word[..4] == MAGIC.to_le_bytes());
+            marked.map(move |(number, _)| start + number * ALIGNMENT as usize)
+        })
     }
 
     /// The header at `offset` of the segment with `salt`, or `None` when that is not one.
