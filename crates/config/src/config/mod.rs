@@ -142,15 +142,17 @@ pub fn load_shard(
     files: &[String],
     environment: &dyn Fn(&str) -> Option<OsString>,
 ) -> Result<Configuration, ConfigError> {
-    if let [file] = files {
+    let options = files.iter().flat_map(|file| ["-f".to_owned(), file.clone()]);
+    // Mako starts its processes with a status port.
+    let arguments: Vec<String> = ["".to_owned(), "-b".to_owned()].into_iter().chain(options).collect();
+    let loaded = Arguments::parse(&arguments).and_then(|arguments| {
+        let sections = Sections::read(&arguments.files)?;
+        configure(arguments, sections, None, environment)
+    });
+    if let (Err(_), [file]) = (&loaded, files) {
         cluster::ClusterFile::check_sections(file)?;
     }
-    let files = files.iter().flat_map(|file| ["-f".to_owned(), file.clone()]);
-    // Mako starts its processes with a status port.
-    let arguments: Vec<String> = ["".to_owned(), "-b".to_owned()].into_iter().chain(files).collect();
-    let arguments = Arguments::parse(&arguments)?;
-    let sections = Sections::read(&arguments.files)?;
-    configure(arguments, sections, None, environment)
+    loaded
 }
 
 fn configure(

@@ -63,7 +63,11 @@ impl Routes {
     /// `shard` is the shard's number in its cluster.
     pub fn new(configuration: &Configuration, shard: Option<usize>) -> Self {
         let given = operator::addresses().iter().filter(|it| it.shard.or(shard) == shard);
-        let written = members::written_in(&configuration.arguments.files).ok();
+        let (topology, files) = (&configuration.topology, &configuration.arguments.files);
+        let written = match topology.table {
+            None if !files.is_empty() => Some(topology.member_table()),
+            _ => members::written_in(files).ok(),
+        };
         Self {
             given: given.map(|it| (it.process.clone(), it.address.clone())).collect(),
             written: written.map(|it| Topology::of_table(it.clone(), it.members[0].id)),
