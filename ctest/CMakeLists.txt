@@ -5,7 +5,7 @@
 #   snapshots/ two hosts that behave like Mako and take snapshots
 #   bursts/    a C host that submits bursts of logs, and what earlier releases did with them
 #   wan/       an emulated wide-area network, and the replicas that the benchmark runs on it
-#   examples/  a library that makes syncs fail, for the tests of examples/table.c, and the tester on service.cc
+#   examples/  a library that makes syncs fail, for the tests of examples/table.c, and the tester on it and on service.cc
 #   kv_server/ the tests of examples/kv_server, with Redis clients
 #   surface/   the C ABI from C, the headers, and who is bound when there is a second provider
 #   last_tree/ a replica with the declarations of Mako's last tree in C++
@@ -47,6 +47,10 @@ add_executable(example_table "${MAKO_RAFT_ROOT}/examples/table.c")
 target_link_libraries(example_table PRIVATE MakoRaft::mako_raft)
 mako_raft_strict(example_table)
 mako_raft_driver_test(examples.a_replica_is_rebuilt_from_the_table_of_another TIMEOUT 240 RUN_SERIAL ON)
+add_executable(table_tester examples/table_tester.c)
+target_link_libraries(table_tester PRIVATE MakoRaft::mako_raft)
+mako_raft_strict(table_tester)
+add_test(NAME examples.the_table_passes_the_tester COMMAND table_tester)
 add_library(failing_sync SHARED examples/failing_sync.c)
 mako_raft_strict(failing_sync)
 mako_raft_driver_test(examples.a_shard_whose_logs_are_cut_comes_back_from_its_disks TIMEOUT 300 RUN_SERIAL ON)
