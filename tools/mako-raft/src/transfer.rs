@@ -8,7 +8,7 @@ use mako_raft::Polling;
 use crate::arguments::Transfer;
 use crate::ask::Socket;
 use crate::cluster::{self, Cluster};
-use crate::replicas::{cluster_of, leader_of, Replicas, Target};
+use crate::replicas::{cluster_of, leader_of, Replicas, Target, Timeout};
 use crate::status::printable;
 use crate::{ask, Unfinished};
 
@@ -70,15 +70,33 @@ fn await_leader(
     loop {
         let left =
             wish.timeout.saturating_sub(polling.waited()).max(replicas.scaled(ANSWER_TIME_MIN));
-        let reason = match ask::status_within(socket, left) {
-            Ok(status) if status.leader() == Some(name) => {
+        let status = ask::status_within(socket, left).map(|status| {
+            let ask_target = |status: &Report| {
+                let members = replicas.updated_by(status);
+                Some(
+                    (*members
+                        .status(members.process(name).ok()?, left.min(Timeout::POLL.base))
+                        .ok()?)
+                    .clone(),
+                )
+            };
+            most_reliable(name, &status, ask_target)
+        });
+        let (leads, reason) = match status {
+            Ok(status) if status.leader() == Some(name) && status.shard_accepts_logs => {
                 return Ok(format!("{name} is now the leader and the preferred leader.\n"));
             }
-            Ok(status) => status.reason.clone(),
-            Err(why) => Some(why.into()),
+            Ok(status) => (status.leader() == Some(name), status.reason),
+            Err(why) => (false, Some(why.into())),
         };
         if polling.waited() >= wish.timeout {
-            let reason = reason.map_or_else(String::new, |reason| format!(" ({reason})"));
+            let reason = reason.map_or_else(String::new, |it| format!(" ({})", printable(&it)));
+            if leads {
+                return Err(Unfinished::NotYet(format!(
+                    "{name} is now the leader, but accepts no logs after {} s{reason}. See mako-raft status.",
+                    wish.timeout.as_secs()
+                )));
+            }
             // Only the leader knows why it does not hand over.
             let leader = leader_of(replicas).ok();
             let cause = leader.as_ref().and_then(|it| voter(name, it)?.explanation.as_deref());
@@ -92,6 +110,17 @@ fn await_leader(
         }
         polling.pause();
     }
+}
+
+/// A follower assumes that a new leader accepts logs until it hears otherwise, so the target's own
+/// status replaces that of another replica as soon as it leads. It may have no status port.
+fn most_reliable(
+    target: &str,
+    status: &Report,
+    ask_target: impl FnOnce(&Report) -> Option<Report>,
+) -> Report {
+    let is_hearsay = status.leader() == Some(target) && status.process != target;
+    is_hearsay.then(|| ask_target(status)).flatten().unwrap_or_else(|| status.clone())
 }
 
 /// Refuses a voter that is sick, or has diverged for good. One that is only absent, catching up or
@@ -115,4 +144,28 @@ fn check_successor(name: &str, leader: &Report) -> Result<(), String> {
 
 fn voter<'a>(name: &str, leader: &'a Report) -> Option<&'a Voter> {
     leader.assessment.as_ref()?.voters.iter().find(|voter| voter.process == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn report(process: &str, leader: &str, accepts_logs: bool) -> Report {
+        let replica = json!({ "leader": leader });
+        let status =
+            json!({ "process": process, "replica": replica, "shard_accepts_logs": accepts_logs });
+        serde_json::from_value(status).unwrap()
+    }
+
+    #[test]
+    fn only_the_new_leader_knows_whether_it_accepts_logs() {
+        let (follower, target) = (report("p2", "p1", true), report("p1", "p1", false));
+        assert_eq!(most_reliable("p1", &follower, |_| Some(target.clone())), target);
+        assert_eq!(most_reliable("p1", &follower, |_| None), follower);
+        for status in [target, report("p2", "p2", true)] {
+            assert_eq!(most_reliable("p1", &status, |_| panic!("p1 is asked")), status);
+        }
+    }
 }
