@@ -13,9 +13,10 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
     let (socket, status) = Target::voter(&replicas, name)?.into_parts();
     let caveat = if status.database_state == DatabaseState::Diverged {
         format!(
-            " The database of {name} has diverged: it has transactions that are not in the log, and \
-             may lack acknowledged ones. Unless it can be rebuilt from a snapshot, the shard then \
-             needs `mako-raft snapshot --adopt -P {name}` or a backup."
+            " The database of {name} has diverged: it has transactions that are not in the log, may \
+             lack acknowledged ones, and may be inconsistent if another host has executed since. \
+             Unless it can be rebuilt from a snapshot, the shard then needs a backup or \
+             `mako-raft snapshot --adopt -P {name}`."
         )
     } else {
         String::new()

@@ -67,6 +67,8 @@ pub struct Audit {
     is_given_up: bool,
     /// An adoption or a rewind has left transactions in the databases that are not settled.
     has_unsettled: bool,
+    /// The operator has adopted a database that is inconsistent, because no other was left.
+    is_inconsistent: bool,
 }
 
 impl Audit {
@@ -159,10 +161,16 @@ impl Audit {
         (self.is_given_up, self.settled) = (true, Settled::default());
     }
 
-    /// Checks the database on which the leader of `term` starts to execute. That leader may already
-    /// be deposed, so the transactions of later terms are not required.
-    pub fn check_start(&self, place: Place, database: &Database, term: Term) -> Checked {
-        let process = place.machine;
+    /// The operator adopts the database of a host that last executed in `term`. Returns whether it has
+    /// replayed later transactions on top of its own, and is inconsistent for that reason.
+    pub fn adopt_survivor(&mut self, machine: usize, database: &Database, term: Term) -> bool {
+        let is_mixed = database.journal().any(|id| self.executions[id as usize].term > term);
+        let is_inconsistent = is_mixed && self.check_consistency(machine, database).is_err();
+        self.is_inconsistent |= is_inconsistent;
+        is_inconsistent
+    }
+
+    fn check_consistency(&self, process: usize, database: &Database) -> Checked {
         if database.surplus() != 0 && !self.is_in_cluster {
             let text = format!("the balances of p{process} are off by {}", database.surplus());
             return Violation::new(MONEY_IS_CONSERVED, text);
@@ -173,6 +181,16 @@ impl Audit {
                 let text = format!("p{process} has transaction {id} without {source}");
                 return Violation::new("a transaction is kept only with those that it read", text);
             }
+        }
+        Ok(())
+    }
+
+    /// Checks the database on which the leader of `term` starts to execute. That leader may already
+    /// be deposed, so the transactions of later terms are not required.
+    pub fn check_start(&self, place: Place, database: &Database, term: Term) -> Checked {
+        let process = place.machine;
+        if !self.is_inconsistent {
+            self.check_consistency(process, database)?;
         }
         for (&id, index) in self.settled.0.iter().filter(|_| self.follows(place.lineage)) {
             if self.executions[id as usize].term <= term && !database.contains(id) {

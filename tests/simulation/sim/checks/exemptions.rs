@@ -93,6 +93,11 @@ table! {
             &[("watermark few-voters", 20), ("watermark", 5)],
             "the shard need not recover by itself, because its last clean database has diverged",
         ),
+        InconsistentSurvivor "inconsistent-survivor" => partial(
+            &[("force watermark", 3)],
+            "money need not be conserved, because the only database that survived had replayed later \
+             logs on top of its dropped transactions",
+        ),
         LostCalls "lost-calls" => partial(
             &[("cluster", 20)],
             "the status may return to 0 a minute late, because calls between shards were really lost",

@@ -16,7 +16,7 @@ use crate::sim::operator::{self, status};
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::context::Place;
-use crate::sim::world::{World, LIVENESS_MS};
+use crate::sim::world::{MachineId, World, LIVENESS_MS};
 
 pub const SERVES_AGAIN: &str = "every shard serves again";
 
@@ -174,8 +174,20 @@ pub fn adopt_last_databases(world: &mut World) {
             let is_accepted = operator::adopt(world, machine);
             world.cx.count_if(is_accepted, Count::LastSourceLost);
             world.cx.exempt_if(is_accepted, Exemption::AdoptedBank);
+            if is_accepted && world.cx.shards[shard].has_lost_majority {
+                note_survivor(world, shard, machine);
+            }
         }
     }
+}
+
+/// The host that executed last may have been lost with the majority.
+fn note_survivor(world: &mut World, shard: usize, machine: MachineId) {
+    let Some(life) = world.process(machine) else { return };
+    let Some(term) = life.host.bank().and_then(|it| it.accounts.last_term()) else { return };
+    let database = database(life).clone();
+    let is_inconsistent = world.cx.shards[shard].audit.adopt_survivor(machine, &database, term);
+    world.cx.exempt_if(is_inconsistent, Exemption::InconsistentSurvivor);
 }
 
 fn audit(world: &World) -> Checked {
