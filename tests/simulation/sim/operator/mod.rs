@@ -143,7 +143,15 @@ fn tend(world: &mut World, number: usize) {
             }
             None => !world.cx.plan.has(Feature::Snapshots) || needs_replay(world, number),
         };
-        let is_diverged = life.status.snapshot.database == DatabaseState::Diverged && is_needed;
+        let snapshot = &life.status.snapshot;
+        let needs_restart = match snapshot.database {
+            DatabaseState::Diverged => is_needed,
+            // A former leader that may not load has been left behind, for example by an adoption.
+            DatabaseState::Missing => {
+                is_stopped && snapshot.advice.is_some_and(|it| it.ends_with("restart this process"))
+            }
+            _ => false,
+        };
         let blank = || tolerance::blank_voters(world, number, Some(life.id)).len();
         let is_safe = || blank() <= world.voters(number).len() / 2;
         // In a planned run, the operator restarts one voter at a time.
@@ -154,7 +162,7 @@ fn tend(world: &mut World, number: usize) {
         if is_superseded && is_safe() {
             world.wipe(machine);
             reinstall(world, machine);
-        } else if is_diverged && is_turn() && tolerance::may_crash(world, life.id) {
+        } else if needs_restart && is_turn() && tolerance::may_crash(world, life.id) {
             world.kill(machine, "its database has diverged");
             world.start(machine);
         }
