@@ -255,6 +255,9 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Resul
 /// A leader that cannot save waits for ever for the last database besides its own, even if the
 /// callbacks of that replica hang. Giving it up could not be undone. It also keeps the pace of a slow
 /// one until another is rebuilt, which needs space to spill.
+///
+/// A database counts only for a leader that has a link to it. A member of the core that the leader
+/// cannot reach must therefore be in the same position if it took over.
 fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bool {
     let Some(leader) = world.leader(shard) else { return false };
     let is_spare = |it: &&Process| {
@@ -263,7 +266,21 @@ fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bo
             && it.status.last >= leader.status.droppable
             && has_complete_database(world, it)
     };
-    let mut spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
+    let spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
+    let is_successor = |it: &&Process| {
+        core.contains(&it.machine) && world.network.is_cut(leader.machine, it.machine)
+    };
+    let mut leaders = spares.iter().copied().filter(is_successor).chain([leader]);
+    leaders.all(|leader| awaits_spares(world, core, leader, spares.clone()))
+}
+
+fn awaits_spares(
+    world: &World,
+    core: &[MachineId],
+    leader: &Process,
+    mut spares: Vec<&Process>,
+) -> bool {
+    spares.retain(|it| it.id != leader.id && !world.network.is_cut(leader.machine, it.machine));
     // A database that has diverged can replace only another one that has.
     let has_diverged = |it: &&Process| it.replica.database_state() == DatabaseState::Diverged;
     if !spares.iter().all(has_diverged) {
