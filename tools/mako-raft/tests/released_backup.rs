@@ -7,6 +7,7 @@ mod history_3ac14c7c;
 #[path = "../../../tests/releases/data_ccefb104/history.rs"]
 mod history_ccefb104;
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
@@ -35,6 +36,18 @@ fn a_backup_of_format_2_is_restored_with_its_whole_history_and_takes_more() {
     history::check_and_continue(&history::builder(&address, data.path()), Some(105), |shard| {
         assert_eq!(shard.report().lineage().unwrap().generation, 2);
     });
+}
+
+/// On a new machine, root restores before systemd has created the parent for the replica's user.
+#[test]
+fn a_restore_makes_the_data_directory_private_but_not_its_new_parents() {
+    let root = tempfile::tempdir().unwrap();
+    let [usual, parent, data] = ["usual", "parent", "parent/a"].map(|it| root.path().join(it));
+    std::fs::create_dir(&usual).unwrap();
+    let (member, path) = ("a=127.0.0.1:7001", data.to_str().unwrap());
+    run(&["restore", "--member", member, "--partitions", "2", "-P", "a", "-r", path, BACKUP]);
+    let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
+    assert_eq!((mode(&parent), mode(&data)), (mode(&usual), 0o700));
 }
 
 /// Restores the backup that `release` has taken of `shard` into `root`, for a voter at `host`.

@@ -206,6 +206,8 @@ impl Staging {
     fn create(data_dir: &Path, group: GroupId) -> Result<Self, String> {
         let failed = |error| format!("cannot create files in {}: {error}", data_dir.display());
         let has_created_data_dir = !data_dir.exists();
+        // Root often restores for another user, who must be able to pass through the parents.
+        data_dir.parent().map_or(Ok(()), fs::create_dir_all).map_err(failed)?;
         fs::DirBuilder::new().mode(0o700).recursive(true).create(data_dir).map_err(failed)?;
         // This fails if another restore has just begun.
         fs::DirBuilder::new()
