@@ -70,18 +70,13 @@ fn await_leader(
     loop {
         let left =
             wish.timeout.saturating_sub(polling.waited()).max(replicas.scaled(ANSWER_TIME_MIN));
-        let status = ask::status_within(socket, left).map(|status| {
-            let ask_target = |status: &Report| {
-                let members = replicas.updated_by(status);
-                Some(
-                    (*members
-                        .status(members.process(name).ok()?, left.min(Timeout::POLL.base))
-                        .ok()?)
-                    .clone(),
-                )
-            };
-            most_reliable(name, &status, ask_target)
-        });
+        let ask_target = |other: &Report| {
+            let members = replicas.updated_by(other);
+            let own = members.status(members.process(name).ok()?, left.min(Timeout::POLL.base));
+            own.ok().as_deref().cloned()
+        };
+        let status =
+            ask::status_within(socket, left).map(|it| most_reliable(name, &it, ask_target));
         let (leads, reason) = match status {
             Ok(status) if status.leader() == Some(name) && status.shard_accepts_logs => {
                 return Ok(format!("{name} is now the leader and the preferred leader.\n"));
