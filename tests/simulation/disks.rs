@@ -16,7 +16,9 @@ use crate::sim::faults::links::{around, block, unblock};
 use crate::sim::faults::processes::shut_down;
 use crate::sim::host::bank::Activity;
 use crate::sim::operator::{self, status as verdict};
-use crate::sim::plan::Feature::{Cluster, Disks, Preemption, SavesAsLeader, Snapshots, Undo};
+use crate::sim::plan::Feature::{
+    Capture, Cluster, Disks, Preemption, SavesAsLeader, Snapshots, Undo,
+};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::disk::Damage;
@@ -230,6 +232,32 @@ fn small_disks_outlast_a_follower_whose_disk_hangs() -> Checked {
         world.run_ms(27_000)?;
         assert_eq!(seconds_served(&mut world, 10)?, 10, "seed {seed}, p{hung}");
     }
+    Ok(())
+}
+
+#[test]
+fn a_replica_whose_saves_hang_holds_up_small_disks_only_once() -> Checked {
+    let features = bank(0, &[Disks, Capture]).features;
+    let mut world = deployed(Plan { features, ..busy_bank(0) })?;
+    limit_space(&mut world, &[0, 1, 2], Some(32));
+    world.machines[2].defects.saves_hang = true;
+    assert!(world.poll(60_000, |it| status(it, 2).snapshot.counters.failed_saves > 0)?);
+    assert!(seconds_served(&mut world, 40)? >= 38);
+    Ok(())
+}
+
+/// The leader asks no follower that has stopped taking entries.
+#[test]
+fn a_full_follower_saves_for_itself_once_the_save_of_another_has_stalled() -> Checked {
+    let features = Plan::fixed(0, &[Disks, Snapshots, Capture]).features;
+    let mut world = deployed(Plan { features, ..busy_bank(0) })?;
+    world.machines[1].defects.saves_hang = true;
+    world.run_ms(1_000)?;
+    operator::request_snapshot(&mut world, 1)?;
+    world.expect("it saves", |it| !status(it, 1).snapshot.progress.is_empty())?;
+    limit_space(&mut world, &[2], Some(32));
+    world.expect("the disk is full", |it| disk_state(it, 2) == DiskState::ShortOfSpace)?;
+    assert!(world.poll(30_000, |it| status(it, 2).snapshot.counters.saves > 0)?);
     Ok(())
 }
 

@@ -46,6 +46,8 @@ struct Work {
     save: Option<SaveProgress>,
     backlog_after: Option<LogIndex>,
     is_rebuild: bool,
+    /// Its last save has failed.
+    is_retry: bool,
 }
 
 /// Starts one save at a time.
@@ -96,7 +98,7 @@ impl Scheduler {
         self.unanswered.is_some_and(|(it, at)| it == process && view.ms_since(at) < answer_ms(view))
     }
 
-    /// On the leader: some replica is saving at `index` or later, and has not stalled.
+    /// Some replica is saving at `index` or later, and has not stalled.
     pub fn expects_snapshot(&self, index: LogIndex, now: Time) -> bool {
         self.busy.values().any(|&(work, since)| {
             work.save.and_then(|it| it.index) >= Some(index)
@@ -137,10 +139,14 @@ impl Scheduler {
         // rebuild is too long while the writers wait for space.
         let is_rebuild_long = view.is_short_of_space
             || self.rebuilding_since.is_some_and(|at| !is_recent(at, patience_ms));
+        // Nor do they wait for a replica whose last save has failed, because the next may hang.
+        let skips_retries = view.is_short_of_space
+            && adverts().any(|it| it.ability == SaveAbility::Now && !it.has_failed_save);
         let blocks = |&(work, since): &(Work, Time)| {
             let is_awaited = !(is_urgent || work.is_rebuild && is_rebuild_long);
             (work.save.is_some() || work.backlog_after.is_some() && is_awaited)
                 && is_recent(since, patience_ms)
+                && !(skips_retries && work.is_retry)
         };
         if self.busy.values().any(blocks) {
             self.last_work = view.now;
@@ -164,9 +170,12 @@ impl Scheduler {
         };
         let is_pressed = shard.is_requested || view.is_short_of_space || view.is_nearly_full;
         let spares_leader = !is_pressed && self.busy.values().any(is_running);
-        let may_save =
-            |process| !(spares_leader && shard.saves_block && view.leader == Some(process));
-        let savers: Vec<_> = shard.adverts.iter().copied().filter(|it| may_save(it.0)).collect();
+        let is_passed_over = |(process, advert): &(ProcessId, Advert)| {
+            spares_leader && shard.saves_block && view.leader == Some(*process)
+                || skips_retries && advert.has_failed_save
+        };
+        let savers: Vec<_> =
+            shard.adverts.iter().copied().filter(|it| !is_passed_over(it)).collect();
         if let Some(choice) = self.choose(SaveAbility::Now, &savers, view) {
             return Some(choice);
         }
@@ -213,6 +222,7 @@ impl Scheduler {
                     save: advert.saving,
                     backlog_after: advert.backlog_after,
                     is_rebuild: advert.database == DatabaseState::Loading,
+                    is_retry: advert.has_failed_save,
                 };
                 let unchanged = before.get(process).filter(|(old, _)| *old == work);
                 self.busy.insert(*process, unchanged.copied().unwrap_or((work, view.now)));

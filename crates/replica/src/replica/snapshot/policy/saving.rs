@@ -94,12 +94,19 @@ impl Policy<'_> {
         // The others have gone on without this replica, so it cannot reach their snapshots.
         let is_outrun = newest > Some(view.applied);
         // The leader asks no follower that has stopped, and cannot save before its first commit.
-        let may_begin = |its: &Advert| its.ability == SaveAbility::Now || its.saving.is_some();
+        let may_begin = |its: &Advert| {
+            (its.ability == SaveAbility::Now || its.saving.is_some()) && !its.has_failed_save
+        };
+        // A peer's save may hang, and the leader would then wait for minutes before it saves itself.
+        let is_peer_saving = self.scheduler.expects_snapshot(LogIndex(0), view.now)
+            && self
+                .sources
+                .any(|its| may_begin(its) && its.saving.is_some_and(|it| it.index.is_some()));
         // A peer that could begin may be waiting for this replica in turn.
         let lacks_first_commit = view.leader.is_some() && view.applied_term < view.term;
         let is_passed_over = !view.is_leader()
             && newest < Some(index)
-            && self.sources.saves().next().is_none()
+            && !is_peer_saving
             && (view.is_space_overdue || lacks_first_commit || !self.sources.any(may_begin));
         is_outrun || is_passed_over
     }
