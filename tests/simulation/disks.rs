@@ -235,6 +235,19 @@ fn small_disks_outlast_a_follower_whose_disk_hangs() -> Checked {
     Ok(())
 }
 
+/// The leader offers a log start every second, and each one that is written begins a segment.
+#[test]
+fn a_disk_that_has_hung_for_long_is_not_filled_by_log_starts() -> Checked {
+    let mut world = deployed(busy_bank(0))?;
+    limit_space(&mut world, &[0, 1, 2], Some(32));
+    world.machines[2].defects.is_disk_hung = true;
+    world.run_ms(90_000)?;
+    assert!(status(&world, 2).is_witness);
+    world.machines[2].defects.is_disk_hung = false;
+    world.with(2, |_, _| ());
+    world.expect("it has been rebuilt", |it| verdict::is_zero(it, 0))
+}
+
 #[test]
 fn a_replica_whose_saves_hang_holds_up_small_disks_only_once() -> Checked {
     let features = bank(0, &[Disks, Capture]).features;

@@ -844,6 +844,11 @@ impl Node {
         self.persisted_through >= write
     }
 
+    /// A log start has replaced the log, and is not on disk yet.
+    pub fn is_writing_log_start(&self) -> bool {
+        self.starting.is_some()
+    }
+
     /// Everything written so far is on disk.
     pub fn is_persisted(&self) -> bool {
         self.persisted_through == self.last_write

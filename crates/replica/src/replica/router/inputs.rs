@@ -320,6 +320,8 @@ impl Replica {
                 false
             }
             MessageType::MsgAppend => !message.entries.is_empty() && self.discards_appends(),
+            // Each log start takes a segment, and a disk that hangs would collect one every second.
+            MessageType::MsgSnapshot => self.node().is_some_and(|it| it.is_writing_log_start()),
             MessageType::MsgTimeoutNow => {
                 self.election.called(Term(message.term));
                 self.setbacks.called();
