@@ -157,6 +157,23 @@ fn a_voter_whose_syncs_outlast_the_election_timeout_completes_a_majority() -> Ch
 }
 
 #[test]
+fn a_voter_stops_counting_as_soon_as_a_burst_outruns_its_slow_disk() -> Checked {
+    let mut plan = Plan::fixed(0, &[Disks]);
+    (plan.load.gap_us, plan.load.log_bytes, plan.limits.window_min_bytes) = (20_000, 500, 8 << 10);
+    let mut world = deployed(plan)?;
+    world.cx.has_load = false;
+    world.machines[2].defects.disk_delay_us = 700_000;
+    world.expect("it is slow, and counts", |it| {
+        disk_state(it, 2) == DiskState::Slow && verdict::allows_loss(it, 0)
+    })?;
+    world.cx.has_load = true;
+    world.run_ms(1_000)?;
+    assert!(!verdict::allows_loss(&world, 0));
+    world.cx.has_load = false;
+    world.expect("it has caught up", |it| verdict::allows_loss(it, 0))
+}
+
+#[test]
 fn a_leader_whose_save_hangs_is_not_said_to_accept_logs() -> Checked {
     for voters in [1, 3] {
         let plan = Plan::fixed(0, &[Disks, Snapshots, SavesAsLeader]);

@@ -388,6 +388,14 @@ impl Followers<'_> {
             && other.is_some_and(|process| self.facts(process).shortfall().is_none())
     }
 
+    /// A burst changes nothing for other followers. A slow disk takes only one window for each sync,
+    /// so the committed entries that have not even arrived would delay a failover.
+    fn has_outrun_slow_disk(&self, peer: &Peer) -> bool {
+        let credit = peer.report.and_then(|it| it.credit);
+        peer.disk.is_some_and(|it| it.state == DiskState::Slow)
+            && credit.is_some_and(|it| !self.leading.keeps_up(it.received))
+    }
+
     fn facts(&self, process: ProcessId) -> VoterFacts {
         let (node, view) = (self.node, &self.view);
         // A joint configuration needs both majorities.
@@ -455,7 +463,10 @@ impl Followers<'_> {
             replication: match peer.report {
                 Some(_) if !member.is_some_and(|it| node.has_outrun(it)) => {
                     match peer.progress.replication(view.election_ms, view.now) {
-                        Replication::Current if report.health.is_some_and(lacks_voters) => {
+                        Replication::Current
+                            if report.health.is_some_and(lacks_voters)
+                                || self.has_outrun_slow_disk(peer) =>
+                        {
                             Replication::Behind
                         }
                         replication => replication,
