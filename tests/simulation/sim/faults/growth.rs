@@ -122,15 +122,24 @@ pub fn await_compactions(world: &mut World, shard: usize) -> Checked {
     for member in world.members(shard) {
         let before = stored(world, member);
         let has_saved = |it: &mut World| stored(it, member) > before && !is_short(it, member);
-        let mut attempts = 0..12;
-        while !has_saved(world) {
-            let describe = || format!("p{member}: {}", world.summary());
-            ensure(attempts.next().is_some(), KEEPS_COMPACTING, describe)?;
+        let mut last = before;
+        for _ in 0..12 {
+            if has_saved(world) {
+                break;
+            }
+            last = stored(world, member);
             if !is_short(world, member) {
                 operator::request_snapshot(world, member)?;
             }
             world.poll(SAVE_MS, has_saved)?;
         }
+        // A load that outruns the saves takes the space in the moment in which a compaction frees it.
+        if !has_saved(world) && stored(world, member) > last {
+            let had_load = std::mem::replace(&mut world.cx.has_load, false);
+            world.poll(SAVE_MS, has_saved)?;
+            world.cx.has_load = had_load;
+        }
+        ensure(has_saved(world), KEEPS_COMPACTING, || format!("p{member}: {}", world.summary()))?;
     }
     Ok(())
 }
