@@ -34,8 +34,8 @@ const RETURNS_MS: u64 = 240_000;
 const COMPACTION_MS: u64 = 90_000;
 /// This is less than the reserve.
 const FULL_DISK_SEGMENTS: u64 = 6;
-/// A hung save cannot be told from a slow one, so the leader waits this long for it.
-const HUNG_SAVE_MS: u64 = 250_000;
+/// A hung save or load cannot be told from a slow one, so the leader waits this long for it.
+const HUNG_WORK_MS: u64 = 250_000;
 
 type Core = Rc<[MachineId]>;
 
@@ -371,14 +371,16 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
     if !plan.is_durable() || !plan.has(Feature::Snapshots) || !plan.has(Feature::SmallLog) {
         return Ok(());
     }
-    let is_saving =
-        |it: &Process| it.status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving);
-    let may_hang = world.all_running().any(|it| !core.contains(&it.machine) && is_saving(it));
+    let is_busy = |it: &Process| {
+        let mut work = it.status.snapshot.progress.iter();
+        work.any(|it| matches!(it.activity, Activity::Saving | Activity::Loading))
+    };
+    let may_hang = world.all_running().any(|it| !core.contains(&it.machine) && is_busy(it));
     let ends: Vec<u64> =
         core.iter().map(|&it| world.process(it).map_or(0, |it| it.status.commit.0)).collect();
     let compactions: BTreeMap<MachineId, u64> =
         core.iter().map(|&it| (it, world.machines[it].disk().compactions())).collect();
-    let ms = COMPACTION_MS + u64::from(may_hang) * HUNG_SAVE_MS;
+    let ms = COMPACTION_MS + u64::from(may_hang) * HUNG_WORK_MS;
     // A member that is slow, but does not stop, is waited for until the leader's disk is nearly full.
     let is_slow = world.machines.iter().any(|it| it.defects.disk_delay_us > 0);
     let full_at_us = is_slow.then_some(world.now() + 1_000 * COMPACTION_MS * 2 / 3);
