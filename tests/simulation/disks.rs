@@ -17,7 +17,7 @@ use crate::sim::faults::processes::shut_down;
 use crate::sim::host::bank::Activity;
 use crate::sim::operator::{self, status as verdict};
 use crate::sim::plan::Feature::{
-    Capture, Cluster, Disks, Preemption, SavesAsLeader, Snapshots, Undo,
+    Capture, Cluster, Disks, LiveScan, Preemption, SavesAsLeader, Snapshots, Timer, Undo,
 };
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
@@ -195,6 +195,24 @@ fn a_leader_whose_save_hangs_is_not_said_to_accept_logs() -> Checked {
         world.run_ms(1_000)?;
         assert!(status(&world, 0).leader_accepts_logs && world.executing(0) == Some(0));
     }
+    Ok(())
+}
+
+/// The timer's promises are still committed and applied during the pause.
+#[test]
+fn a_leader_that_is_paused_for_a_hung_scan_says_so_and_gives_way() -> Checked {
+    let mut world = deployed(with_preference(bank(0, &[Disks, LiveScan, Timer])))?;
+    world.machines[0].defects.saves_hang = true;
+    world.machines[1..].iter_mut().for_each(|it| it.defects.saves_fail = true);
+    world.expect("the leader saves", |it| {
+        _ = operator::request_snapshot(it, 0);
+        !status(it, 0).snapshot.progress.is_empty()
+    })?;
+    world.machines[1..].iter_mut().for_each(|it| it.defects.saves_fail = false);
+    world.run_ms(6_000)?;
+    assert!(verdict::problem(&world, 0).starts_with("Err(Failed"), "{}", world.summary());
+    world.run_ms(22_000)?;
+    assert!(seconds_served(&mut world, 30)? >= 28, "{}", world.summary());
     Ok(())
 }
 

@@ -32,7 +32,10 @@ pub(super) fn check_process<'a>(sample: &'a Sample<'_>) -> Result<&'a Status, St
 pub(super) fn check_shard(sample: &Sample<'_>) -> Result<(), String> {
     check_known_causes(sample)?;
     stalled_seconds(sample).map_or(Ok(()), |seconds| {
-        Err(format!("logs are waiting, and the leader has applied nothing for {seconds} s"))
+        Err(format!(
+            "logs are waiting or the host is paused, and the leader has applied no logs for \
+             {seconds} s"
+        ))
     })
 }
 

@@ -455,7 +455,8 @@ pub struct Status {
     pub own_shortfall: Option<crate::types::assessment::Shortfall>,
     /// The leader's host can submit logs, as far as this replica knows.
     pub leader_accepts_logs: bool,
-    /// On the leader: how long logs have waited while it applied nothing, once that is several seconds.
+    /// On the leader: how long its host has been paused, or logs have waited while it applied nothing,
+    /// once that is several seconds.
     pub standstill_ms: Option<u64>,
     /// The host has been told that it leads, and has not stepped down since.
     pub is_announced: bool,

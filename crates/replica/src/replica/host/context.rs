@@ -80,7 +80,7 @@ pub struct Claims {
     pub is_saving: bool,
     /// That save runs on the host's own threads, and may take minutes.
     pub is_scanning: bool,
-    /// That save holds up delivery, and seems to hang.
+    /// That save holds up delivery or keeps the host paused, and seems to hang.
     pub is_save_stalled: bool,
     /// A save or a digest relies on the host being paused, even if it no longer leads.
     pub holds_pause: bool,

@@ -33,9 +33,11 @@ impl Replica {
         let delivered =
             self.config.own_partitions.iter().map(|&it| streams.progress(it).0 .0).sum();
         let logs_wait = self.outbox.undecided_logs() > 0 || processed < node.commit_index();
+        // A paused host executes nothing, although its promises are still applied.
+        let is_paused = self.host.pause().is_paused();
         leading.applies.observe(
-            (processed, delivered),
-            logs_wait && self.host.is_announced(),
+            if is_paused { Default::default() } else { (processed, delivered) },
+            (logs_wait || is_paused) && self.host.is_announced(),
             elapsed_ms,
         );
     }

@@ -140,9 +140,10 @@ impl Saver {
         self.running().is_some() && !self.is_in_callbacks() && self.is_overdue(now)
     }
 
-    /// The save callbacks hold up delivery, and have shown no progress for longer than a save should.
-    pub fn is_stalled_in_callbacks(&self, now: Time) -> bool {
-        self.is_in_callbacks() && self.is_overdue(now)
+    /// The save holds up delivery or keeps the host paused, and has shown no progress for longer than
+    /// a save should.
+    pub fn stalls_host(&self, now: Time) -> bool {
+        (self.is_in_callbacks() || self.is_scanning() && self.wants_pause()) && self.is_overdue(now)
     }
 
     fn is_overdue(&self, now: Time) -> bool {

@@ -189,7 +189,7 @@ impl Policy<'_> {
         Claims {
             is_saving: self.saver.reads_database(),
             is_scanning: self.saver.is_scanning(),
-            is_save_stalled: self.saver.is_stalled_in_callbacks(now),
+            is_save_stalled: self.saver.stalls_host(now),
             holds_pause: self.saver.wants_pause(),
             adoption: self.adoption.map(Adoption::claim),
             is_last_database: self.is_last_database,
