@@ -99,6 +99,8 @@ impl From<Refusal> for NotAdmitted {
 struct Queue {
     /// `None` once stopped.
     gate: Option<Gate>,
+    /// [`Gate::Hold`] does not show this: a leader may hand over before it has been announced.
+    is_announced: bool,
     closings: u64,
     chunks: Chunks,
     waiters: Waiters,
@@ -576,7 +578,8 @@ impl Intake {
     }
 
     pub(super) fn is_open(&self) -> bool {
-        matches!(locked(&self.queue).gate, Some(Gate::Open | Gate::Hold))
+        let queue = locked(&self.queue);
+        queue.is_announced && matches!(queue.gate, Some(Gate::Open | Gate::Hold))
     }
 
     pub(super) fn queued_bytes(&self) -> usize {
@@ -644,6 +647,9 @@ impl Intake {
         }
         let is_closed = matches!(gate, Gate::Closed { .. });
         queue.gate = Some(gate);
+        if gate != Gate::Hold {
+            queue.is_announced = matches!(gate, Gate::Open | Gate::Suspended);
+        }
         queue.closings += u64::from(is_closed);
         drop(queue);
         self.ledger.set_ended(is_closed);

@@ -180,6 +180,15 @@ fn a_wait_ends_when_leadership_is_lost_and_at_shutdown() {
 }
 
 #[test]
+fn a_leader_that_hands_over_before_it_is_announced_never_counts_as_leading() {
+    for (gate, leads) in [(Gate::Closed { leader: None }, false), (Gate::Open, true)] {
+        let (intake, _poll) = intake(LIMITS, gate);
+        intake.set_gate(Gate::Hold);
+        assert_eq!(intake.is_open(), leads, "{gate:?}");
+    }
+}
+
+#[test]
 fn while_leadership_is_handed_over_submitters_wait_and_callbacks_do_not() {
     for length in [6, 20_000] {
         let (intake, _poll) = intake(LIMITS, Gate::Hold);
