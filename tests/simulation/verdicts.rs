@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::script::{bank, serving};
+use crate::script::{bank, process, serving};
 use crate::sim::campaign::{Campaign, Rate, Record, Verdict};
 use crate::sim::checks::exemptions::Exemption;
 use crate::sim::checks::recovery::finish;
@@ -61,6 +61,20 @@ fn a_run_without_faults_needs_no_exemption() {
         assert_eq!((record.verdict, record.exemptions), (Verdict::Passed, Set::default()));
         assert!(record.to_string().ends_with("all invariants hold"));
     }
+}
+
+/// The seeds differ in whether the write or the sync is to fail.
+#[test]
+fn a_disk_error_that_has_not_struck_ends_with_the_faults() -> Checked {
+    for seed in 0..6 {
+        let mut world = serving(bank(seed, &[Feature::Disks]))?;
+        let before = process(&world, 0).id;
+        world.machines[0].storage.disk.append(0, true, &mut world.cx.random).unwrap();
+        faults::stop(&mut world);
+        world.run_ms(3_000)?;
+        assert_eq!(world.process(0).map(|it| it.id), Some(before), "seed {seed}");
+    }
+    Ok(())
 }
 
 #[test]

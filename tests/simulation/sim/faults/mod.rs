@@ -145,6 +145,7 @@ impl World {
         }
         for id in 0..self.machines.len() {
             self.machines[id].defects.fails_next_write = false;
+            self.machines[id].storage.disk.cancel_failures();
             self.with(id, |threads, _| threads.cancel_planned_failures());
         }
     }

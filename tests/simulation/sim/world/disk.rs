@@ -372,6 +372,11 @@ impl Disk {
         self.armed
     }
 
+    /// A failure stays pending if the batch that was to fail needed no write or no sync.
+    pub fn cancel_failures(&self) {
+        self.files.cancel_failures();
+    }
+
     /// The first entry that this disk knows to be committed, and that `other` has with other contents.
     pub fn contradicts(&self, other: &Disk) -> Option<u64> {
         let committed = self.entries.range(..=self.safe.hard_state.commit);
@@ -524,7 +529,7 @@ impl Disk {
             self.lose_unsynced(random);
         } else {
             // It was meant for the process that has ended, and would strike the next start instead.
-            self.files.cancel_failing_write();
+            self.cancel_failures();
             self.files.kill_process();
         }
     }

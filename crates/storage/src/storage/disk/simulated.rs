@@ -201,9 +201,10 @@ impl SimulatedFiles {
         self.disk.lock().faults.write = Some(nth);
     }
 
-    /// A write that was to fail, and has not been made, succeeds after all.
-    pub fn cancel_failing_write(&self) {
-        self.disk.lock().faults.write = None;
+    /// A write or a sync that was to fail, and has not been made, succeeds after all.
+    pub fn cancel_failures(&self) {
+        let faults = &mut self.disk.lock().faults;
+        (faults.write, faults.sync) = (None, None);
     }
 
     /// The `nth` sync of a file from now on (1 is the next) fails with an I/O error. As on a real system,
