@@ -100,9 +100,19 @@ impl Scheduler {
 
     /// Some replica is saving at `index` or later, and has not stalled.
     pub fn expects_snapshot(&self, index: LogIndex, now: Time) -> bool {
-        self.busy.values().any(|&(work, since)| {
-            work.save.and_then(|it| it.index) >= Some(index)
-                && now.millis_since(since) < self.patience_ms()
+        self.running_saves(index, now).next().is_some()
+    }
+
+    /// Another replica is saving, and its save has neither stalled nor followed a failed one.
+    pub fn can_rely_on_peer(&self, view: &View) -> bool {
+        self.running_saves(LogIndex(0), view.now).any(|(it, work)| it != view.me && !work.is_retry)
+    }
+
+    fn running_saves(&self, index: LogIndex, now: Time) -> impl Iterator<Item = (ProcessId, Work)> {
+        self.busy.iter().filter_map(move |(&process, &(work, since))| {
+            let is_running = work.save.and_then(|it| it.index) >= Some(index)
+                && now.millis_since(since) < self.patience_ms();
+            is_running.then_some((process, work))
         })
     }
 

@@ -97,16 +97,12 @@ impl Policy<'_> {
         let may_begin = |its: &Advert| {
             (its.ability == SaveAbility::Now || its.saving.is_some()) && !its.has_failed_save
         };
-        // A peer's save may hang, and the leader would then wait for minutes before it saves itself.
-        let is_peer_saving = self.scheduler.expects_snapshot(LogIndex(0), view.now)
-            && self
-                .sources
-                .any(|its| may_begin(its) && its.saving.is_some_and(|it| it.index.is_some()));
         // A peer that could begin may be waiting for this replica in turn.
         let lacks_first_commit = view.leader.is_some() && view.applied_term < view.term;
         let is_passed_over = !view.is_leader()
             && newest < Some(index)
-            && !is_peer_saving
+            // A peer's save may hang, and the leader would then wait for minutes before it saves itself.
+            && !self.scheduler.can_rely_on_peer(view)
             && (view.is_space_overdue || lacks_first_commit || !self.sources.any(may_begin));
         is_outrun || is_passed_over
     }
