@@ -211,6 +211,8 @@ fn a_leader_that_is_paused_for_a_hung_scan_says_so_and_gives_way() -> Checked {
     world.machines[1..].iter_mut().for_each(|it| it.defects.saves_fail = false);
     world.run_ms(6_000)?;
     assert!(verdict::problem(&world, 0).starts_with("Err(Failed"), "{}", world.summary());
+    let reasons = verdict::reasons(&world, 0);
+    assert!(reasons.iter().any(|it| it.contains("p0 is paused to save")), "{reasons:?}");
     world.run_ms(22_000)?;
     assert!(seconds_served(&mut world, 30)? >= 28, "{}", world.summary());
     Ok(())

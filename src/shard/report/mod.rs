@@ -64,7 +64,8 @@ pub struct Report {
     pub live: bool,
     /// Whether the shard accepts logs as far as this process knows, as `/health` says.
     pub shard_accepts_logs: bool,
-    /// On the leader: how long it has applied nothing, if only that keeps it from accepting logs.
+    /// On the leader: how long its host has been paused, or logs have waited while it applied none, if
+    /// only that keeps it from accepting logs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stalled_seconds: Option<u64>,
     /// Whether this replica would count, as `/ready` says. `None` from an earlier release.

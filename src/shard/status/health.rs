@@ -31,15 +31,14 @@ pub(super) fn check_process<'a>(sample: &'a Sample<'_>) -> Result<&'a Status, St
 /// Whether the shard accepts logs, as far as this process knows, or else why not.
 pub(super) fn check_shard(sample: &Sample<'_>) -> Result<(), String> {
     check_known_causes(sample)?;
-    stalled_seconds(sample).map_or(Ok(()), |seconds| {
-        Err(format!(
-            "logs are waiting or the host is paused, and the leader has applied no logs for \
-             {seconds} s"
-        ))
-    })
+    let Some(seconds) = stalled_seconds(sample) else { return Ok(()) };
+    let stalls = sample.replica().into_iter().flat_map(|it| &it.stalls);
+    let causes = stalls.map(|it| format!("; {} {}", sample.name(it.process), it.reason));
+    Err(format!("the leader has applied no logs for {seconds} s{}", causes.collect::<String>()))
 }
 
-/// How long the leader has applied nothing, if that is the only sign that it accepts no logs.
+/// How long the leader's host has been paused, or logs have waited while it applied none, if that is
+/// the only sign that it accepts no logs.
 pub(super) fn stalled_seconds(sample: &Sample<'_>) -> Option<u64> {
     let ms = sample.replica().ok()?.standstill_ms?;
     check_known_causes(sample).is_ok().then_some(ms / 1_000)

@@ -24,6 +24,11 @@ pub fn problem(world: &World, shard: usize) -> String {
     format!("{:?}", verdict::health(&ask(world, shard)))
 }
 
+/// Why the shard accepts no logs, in the words of each replica that says so.
+pub fn reasons(world: &World, shard: usize) -> Vec<String> {
+    ask(world, shard).into_iter().filter_map(|(_, report)| report.ok()?.reason).collect()
+}
+
 /// The replicas that the status tells the operator to back up, because their histories differ.
 pub fn to_back_up(world: &World, shard: usize) -> Vec<MachineId> {
     let fork = verdict::Fork::find(&ask(world, shard));
