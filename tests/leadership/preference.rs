@@ -115,12 +115,12 @@ fn a_hand_over_to_a_process_that_is_not_connected_any_more_is_called_off_at_once
     cluster.cut.insert((0, 1));
     cluster.host(0).replica.set_preferred(Some(ProcessId(1)));
     for _ in 0..20 {
-        if cluster.hosts[&0].gate == Gate::Hold {
+        if cluster.hosts[&0].gate.holds() {
             break;
         }
         cluster.run_ms(10);
     }
-    assert_eq!(cluster.hosts[&0].gate, Gate::Hold);
+    assert_eq!(cluster.hosts[&0].gate, Gate::Hold { is_announced: true });
     cluster.host(0).replica.peer_down(ProcessId(1));
     cluster.run_ms(10);
     let host = &cluster.hosts[&0];

@@ -338,7 +338,7 @@ fn tick(hosts: &mut [Replaying], now: Time) {
             let (sent, read) = hosts[from].turn();
             assert!(read <= READ_PER_TURN_MAX, "process {from} read {read} bytes in one turn");
             while hosts[from].deliver_one() {}
-            if hosts[from].gate == Gate::Hold {
+            if hosts[from].gate.holds() {
                 hosts[from].replica.intakes_drained();
             }
             for (to, message) in sent {

@@ -12,7 +12,7 @@ use super::reads::PendingRead;
 use super::watch::Watch;
 use crate::ids::{GroupId, ProcessId, Time};
 use crate::replica::driver::Driver;
-use crate::replica::output::{Gate, Outputs, Role};
+use crate::replica::output::{Outputs, Role};
 use crate::replica::{self, Replica};
 use crate::runtime::config::{GroupConfig, RuntimeConfig};
 use crate::runtime::host::{NotifierThread, ProfileSource, RuntimeHost};
@@ -219,8 +219,8 @@ impl Group {
 
     /// The progress of an apply worker would let the replica continue.
     pub(super) fn wants_progress(&self) -> bool {
-        let is_to_be_announced = self.around.state.leader() == Some(self.around.me)
-            && !matches!(self.driver.gate(), Gate::Open | Gate::Hold);
+        let is_to_be_announced =
+            self.around.state.leader() == Some(self.around.me) && !self.driver.gate().leads();
         is_to_be_announced
             || self.around.partitions.has_queued_logs()
             || self.replica.waits_for_deliveries()

@@ -99,8 +99,6 @@ impl From<Refusal> for NotAdmitted {
 struct Queue {
     /// `None` once stopped.
     gate: Option<Gate>,
-    /// [`Gate::Hold`] does not show this: a leader may hand over before it has been announced.
-    is_announced: bool,
     closings: u64,
     chunks: Chunks,
     waiters: Waiters,
@@ -430,7 +428,7 @@ impl Intake {
         let (limit, used) = (self.limit_for(queue, cost), self.used_bytes());
         let fits = used == 0 || used + cost <= limit;
         let is_allowed = is_exempt || self.is_allowed(queue, Amount::default());
-        (cost == 0 || fits && is_allowed) && queue.gate != Some(Gate::Hold)
+        (cost == 0 || fits && is_allowed) && !queue.gate.is_some_and(Gate::holds)
     }
 
     /// A new log may overtake the waiters if it leaves space for the first of them, so long logs do
@@ -578,8 +576,7 @@ impl Intake {
     }
 
     pub(super) fn is_open(&self) -> bool {
-        let queue = locked(&self.queue);
-        queue.is_announced && matches!(queue.gate, Some(Gate::Open | Gate::Hold))
+        locked(&self.queue).gate.is_some_and(Gate::leads)
     }
 
     pub(super) fn queued_bytes(&self) -> usize {
@@ -647,9 +644,6 @@ impl Intake {
         }
         let is_closed = matches!(gate, Gate::Closed { .. });
         queue.gate = Some(gate);
-        if gate != Gate::Hold {
-            queue.is_announced = matches!(gate, Gate::Open | Gate::Suspended);
-        }
         queue.closings += u64::from(is_closed);
         drop(queue);
         self.ledger.set_ended(is_closed);

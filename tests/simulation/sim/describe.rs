@@ -111,7 +111,7 @@ fn line(event: &Event) -> String {
         Event::Gate(Gate::Open) => "gate open".into(),
         Event::Gate(Gate::Queue | Gate::Suspended) => "gate queues".into(),
         Event::Gate(Gate::NoOps { .. }) => "gate queues no-ops only".into(),
-        Event::Gate(Gate::Hold) => "gate holds".into(),
+        Event::Gate(Gate::Hold { .. }) => "gate holds".into(),
         Event::Gate(Gate::Closed { leader: None }) => "gate closed, leader unknown".into(),
         Event::Gate(Gate::Closed { leader: Some(leader) }) => {
             format!("gate closed, p{} leads", leader.0)

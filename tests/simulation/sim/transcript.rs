@@ -4,7 +4,7 @@
 //! shard did, in order and without times. A test plays the commands again and compares the whole text.
 
 use mako_raft::ids::ProcessId;
-use mako_raft::replica::output::{Gate, WaitsFor};
+use mako_raft::replica::output::WaitsFor;
 use mako_raft::types::snapshot::{Activity, Progress};
 
 use super::checks::account::Totals;
@@ -311,7 +311,7 @@ fn wait(world: &mut World, who: MachineId, condition: &[&str]) -> Result<(), Str
         ["leads"] => Box::new(Process::is_announced),
         ["votes"] => Box::new(Process::has_seat),
         ["is", "admitted"] => Box::new(|it| it.lineage.is_some()),
-        ["hands", "over"] => Box::new(|it| it.gate() == Gate::Hold),
+        ["hands", "over"] => Box::new(|it| it.gate().holds()),
         ["accepts", "a", "lineage"] => Box::new(|it| it.seen.has_accepted_lineage),
         ["has", slots, "logs"] => {
             let slots = number(slots)?;

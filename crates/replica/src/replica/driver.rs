@@ -164,7 +164,7 @@ impl Driver {
                 replica.submit(chunk);
             }
         }
-        if self.gate == Gate::Hold && !ports.has_queued_logs() {
+        if self.gate.holds() && !ports.has_queued_logs() {
             replica.intakes_drained();
         }
     }

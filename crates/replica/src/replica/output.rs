@@ -199,7 +199,10 @@ pub enum Gate {
     /// Make submitters wait, neither accepting nor refusing: leadership is about to be handed over, and
     /// what was accepted before must commit first. Inside a callback, where waiting would deadlock, accept.
     /// Once the intakes are empty, say so with [`super::Replica::intakes_drained`].
-    Hold,
+    Hold {
+        /// A leader may also hand over before its host has been told that it leads.
+        is_announced: bool,
+    },
     /// Refuse, naming the leader where it is known. Whatever is still queued is lost: drain the intakes into
     /// [`super::Replica::surrender`] before the next event is looked at, which may be a gate that lets logs of
     /// another leadership in. It comes out as [`WorkItem::Lost`].
@@ -207,6 +210,18 @@ pub enum Gate {
         /// Who leads.
         leader: Option<ProcessId>,
     },
+}
+
+impl Gate {
+    /// Submitters wait, because leadership is about to be handed over.
+    pub fn holds(self) -> bool {
+        matches!(self, Self::Hold { .. })
+    }
+
+    /// This process leads, and its host has been told so.
+    pub fn leads(self) -> bool {
+        matches!(self, Self::Open | Self::Hold { is_announced: true })
+    }
 }
 
 /// A change of leadership that the host is told of (contract section 6).

@@ -181,23 +181,22 @@ fn a_wait_ends_when_leadership_is_lost_and_at_shutdown() {
 
 #[test]
 fn a_leader_that_hands_over_before_it_is_announced_never_counts_as_leading() {
-    for (gate, leads) in [(Gate::Closed { leader: None }, false), (Gate::Open, true)] {
-        let (intake, _poll) = intake(LIMITS, gate);
-        intake.set_gate(Gate::Hold);
-        assert_eq!(intake.is_open(), leads, "{gate:?}");
+    for is_announced in [false, true] {
+        let (intake, _poll) = intake(LIMITS, Gate::Hold { is_announced });
+        assert_eq!(intake.is_open(), is_announced);
     }
 }
 
 #[test]
 fn while_leadership_is_handed_over_submitters_wait_and_callbacks_do_not() {
     for length in [6, 20_000] {
-        let (intake, _poll) = intake(LIMITS, Gate::Hold);
+        let (intake, _poll) = intake(LIMITS, Gate::Hold { is_announced: true });
         assert_eq!(inside_callback(|| intake.submit(b"from a callback")), Ok(1));
         let blocked = blocked_submit(&intake, length);
         assert_eq!(intake.ledger.accepted(), 1);
         intake.set_gate(Gate::Open);
         assert_eq!(blocked.recv_timeout(SOON), Ok(Ok(2)), "the transfer was aborted");
-        intake.set_gate(Gate::Hold);
+        intake.set_gate(Gate::Hold { is_announced: true });
         let blocked = blocked_submit(&intake, length);
         intake.set_gate(Gate::Closed { leader: Some(ProcessId(4)) });
         assert_eq!(blocked.recv_timeout(SOON), Ok(Err(Refusal::NotLeader(Some(ProcessId(4))))));
@@ -330,7 +329,7 @@ fn a_long_log_that_waits_for_room_and_then_for_a_hand_over_waits_no_longer_for_i
         Err(NotAdmitted::Refused(Refusal::QueueFull { .. }))
     ));
     let deadline = attempt.deadline;
-    intake.set_gate(Gate::Hold);
+    intake.set_gate(Gate::Hold { is_announced: true });
     assert!(matches!(
         intake.admit(b"", 0, &mut attempt, Wait::Block),
         Err(NotAdmitted::Refused(Refusal::QueueFull { .. }))
@@ -453,7 +452,7 @@ fn a_submission_that_may_not_wait_is_refused_at_a_full_queue_and_during_a_transf
             Err(Refusal::QueueFull { waited_ms: 0, .. })
         );
         intake.release(100_000);
-        intake.set_gate(Gate::Hold);
+        intake.set_gate(Gate::Hold { is_announced: true });
         assert_matches!(
             intake.try_submit(&log, &mut Attempt::default()),
             Err(Refusal::QueueFull { queued_bytes: 0, .. })

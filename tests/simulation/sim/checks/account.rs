@@ -173,7 +173,8 @@ impl Account {
     /// A host that was told that it leads is not refused, and no other finds the gate open.
     pub fn check_gate(&self, gate: Gate) -> Checked {
         let agrees = match gate {
-            Gate::Open | Gate::Hold => self.announced,
+            Gate::Open => self.announced,
+            Gate::Hold { is_announced } => is_announced == self.announced,
             Gate::Closed { .. } => !self.announced,
             _ => true,
         };

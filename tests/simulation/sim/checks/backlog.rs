@@ -1,8 +1,6 @@
 //! A leader with back-pressure commits only what its host can soon apply, and slows submitters only
 //! for a standing queue.
 
-use mako_raft::replica::output::Gate;
-
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::faults::{Fault, FAST_CLOCK_PPM};
@@ -33,7 +31,7 @@ pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
     }
     let slots = (0..cx.plan.partitions).map(|it| life.account().slots(it)).collect();
     let is_limited = (0..cx.plan.partitions).map(|it| life.intakes.is_limited(it)).collect();
-    let is_lifted = life.intakes.gate() == Gate::Hold
+    let is_lifted = life.intakes.gate().holds()
         || life.is_leaving()
         || life.seen.backlogs.is_lifted && life.account().undecided() > 0;
     let before =

@@ -302,9 +302,7 @@ pub(super) fn check_account(life: &Process) -> Checked {
         "accepted = delivered + lost + undecided",
         || format!("p{} holds {held} logs after {:?}", life.machine, account.totals),
     )?;
-    // A replica that is elected while it cannot start its host may pass leadership on unannounced.
-    let passes_on = life.gate() == Gate::Hold && life.replica.role() == Role::Leader;
-    if life.is_leaving() || passes_on {
+    if life.is_leaving() {
         return Ok(());
     }
     account.check_gate(life.gate())

@@ -88,7 +88,7 @@ impl Intakes {
 
     pub fn would_block(&self, partition: usize) -> bool {
         let is_full = self.account.queued_bytes(partition) >= self.queue_bytes;
-        !self.is_closed() && (self.gate == Gate::Hold || is_full || !self.is_allowed(partition))
+        !self.is_closed() && (self.gate.holds() || is_full || !self.is_allowed(partition))
     }
 
     pub fn is_limited(&self, partition: usize) -> bool {

@@ -170,10 +170,12 @@ impl SubmissionGate {
         let keeps = self.keeps_early_logs || self.seek_until.is_some_and(|until| now < until);
         match (self.announced, leading) {
             // This lasts while the target campaigns, because its victory would lose further logs.
-            (true, _) if holds_submitters => Gate::Hold,
+            (true, _) if holds_submitters => Gate::Hold { is_announced: true },
             (true, true) => Gate::Open,
             // A submitter that was held would get in once the host is announced, with what it has executed before.
-            (false, true) if holds_submitters && !may_be_stale => Gate::Hold,
+            (false, true) if holds_submitters && !may_be_stale => {
+                Gate::Hold { is_announced: false }
+            }
             (true, false) => Gate::Suspended,
             (false, _) if keeps && may_be_stale => Gate::NoOps { leader: self.leader() },
             (false, _) if keeps => Gate::Queue,

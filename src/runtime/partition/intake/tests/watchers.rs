@@ -39,7 +39,7 @@ fn whatever_ends_a_refusal_notifies_a_watcher_that_came_before_or_after_it() {
 
 #[test]
 fn abandoned_watchers_are_dropped_and_the_others_wait_for_the_end_of_a_transfer() {
-    let (intake, _poll) = intake(LIMITS, Gate::Hold);
+    let (intake, _poll) = intake(LIMITS, Gate::Hold { is_announced: true });
     let kept = watch(&intake, 1);
     let abandoned: Vec<_> = (0..1_000).map(|_| Arc::downgrade(&watch(&intake, 1))).collect();
     assert!(abandoned.iter().filter(|it| it.strong_count() > 0).count() < 10);

@@ -55,7 +55,7 @@ fn submitters_stay_held_while_the_target_of_a_transfer_campaigns() {
         events.retain(|e| !matches!(e, Event::Leader { .. }));
         events
     };
-    assert_eq!(hold(&mut gate, 10, LEADING), [Event::Gate(Gate::Hold)]);
+    assert_eq!(hold(&mut gate, 10, LEADING), [Event::Gate(Gate::Hold { is_announced: true })]);
     assert_eq!(hold(&mut gate, 20, RaftView::Leaderless), []);
     assert_eq!(hold(&mut gate, 30, OTHER), [LOST, CLOSED]);
 }
