@@ -306,6 +306,17 @@ def test_a_follower_whose_syncs_outlast_the_election_timeout_elects_a_leader(new
     insert(shard, ["key"])
 
 
+def test_a_pipeline_of_large_writes_shares_its_syncs(new_shard, preload):
+    shard = preload(new_shard(start=False))
+    shard.heal()
+    leader = shard.leader()
+    for replica in shard.replicas:
+        slow_down(replica, 50)
+    before = leader.status()["replica"]["commit_index"]
+    assert leader.connect().pipeline(*[["SET", "key", VALUE]] * 200) == ["OK"] * 200
+    assert leader.status()["replica"]["commit_index"] - before < 50
+
+
 def test_a_failed_sync_of_a_snapshot_reaches_the_judgement(new_shard, preload):
     shard = preload(new_shard(start=False), "MAKO_RAFT_TEST_ONLY_SNAPSHOTS=1")
     shard.heal()

@@ -90,7 +90,9 @@ void Connection::advance() {
   const bool is_stalled =
       is_executing_ ? !service_.topology.is_leader : has_work() && !knows_leaders();
   is_stalled ? timer_.start(kLeaderTimeout) : timer_.stop();
-  const bool has_room = input_bytes_ < kInputBytes || (is_output_full() && session_.is_admitted());
+  // The next batch is read while this one commits.
+  const bool has_room = session_.is_admitted() ? input_bytes_ < kBatchBytes || is_output_full()
+                                               : input_bytes_ < kInputBytes;
   has_room && !has_input_ended_ ? readable_.start() : readable_.stop();
   send();
 }
