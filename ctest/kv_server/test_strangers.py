@@ -122,7 +122,9 @@ def test_another_machine_gets_nothing_unless_tls_is_off(
     hosts.write_text(f"{THERE} p0.test\n")
     stranger = impostor(absent, *other_machine)
     await_message([stranger], "clients connect to")
-    await_message(others, f"its address is {THERE}")
+    # The log reports an unreachable peer only every 30 seconds, but the status is current.
+    cause = f"its address is {THERE}"
+    wait_for(cause, lambda: all(cause in str(it.status()) for it in others))
     assert not has_secret(stranger)
     refusal = run("env", f"MAKO_RAFT_DATA_DIR={absent.data}", *absent.command, status=1)
     assert f"p0 is at p0.test ({THERE})" in refusal and PLAINTEXT in refusal
