@@ -84,7 +84,9 @@ configure_tests() {
   local generator=()
   if command -v ninja >/dev/null && [ ! -e "$build/CMakeCache.txt" ]; then generator=(-G Ninja); fi
   # Cargo's directory follows CARGO_TARGET_DIR, not the value it had when the build tree was created.
-  cmake -S "$root_dir" -B "$build" "${generator[@]}" -DMAKO_RAFT_TESTS=ON -UMAKO_RAFT_CARGO_TARGET_DIR "$@" >/dev/null
+  # Debug information would take a fifth of the time to compile C++.
+  cmake -S "$root_dir" -B "$build" "${generator[@]}" -DMAKO_RAFT_TESTS=ON -UMAKO_RAFT_CARGO_TARGET_DIR \
+    -DCMAKE_CXX_FLAGS_DEBUG="${CXXFLAGS:-}" "$@" >/dev/null
 }
 
 # build_targets [TARGET]...: builds these targets, or everything, in `build`.
