@@ -17,6 +17,12 @@ long_rust_tests=(
   cluster::a_host_that_breaks_a_rule_
   cluster::calls_that_no_move_repairs_
   cluster::no_shard_has_status_0_while_lost_calls_
+  cluster::a_cluster_is_restored_to_any_time_around_
+  cluster::leaders_move_if_a_link_loses_only_their_calls
+  promises::followers_that_are_70_percent_busy_
+  promises::a_due_save_goes_before_
+  disks::a_shard_keeps_serving_on_small_disks_
+  disks::a_disk_that_has_hung_for_long_
   disks::small_disks_
   disks::full_disks_are_compacted_
   lasting_faults::a_leader_that_is_not_clean_stops_
